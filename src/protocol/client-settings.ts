@@ -1,6 +1,8 @@
 /**
  * The settings with which well-known software outlasts a crash and a failover. Pure.
  * `npm run docs -- reference` writes these lines into docs/guides/connect-a-client.md.
+ * Each setting must make a difference in test/compat/clients/settings.test.ts. No timeout for
+ * connecting does, because the kernel accepts connections during a pause.
  */
 
 export interface ClientSettings {
@@ -11,10 +13,12 @@ export interface ClientSettings {
   readonly lines: readonly string[]
 }
 
-const PHP_OPTIONS =
-  '[\\Memcached::OPT_CONNECT_TIMEOUT => 6000, \\Memcached::OPT_POLL_TIMEOUT => 6000]'
-const PYLIBMC_BEHAVIORS = '{"connect_timeout": 6000, "_poll_timeout": 6000, "retry_timeout": 0}'
-const NODE_OPTIONS = ['timeout: 6_000,', 'retries: 1,', 'retry: 1,', 'failures: 1_000_000,']
+const PHP_OPTIONS = '[\\Memcached::OPT_POLL_TIMEOUT => 6000]'
+const PYLIBMC_BEHAVIORS = '{"_poll_timeout": 6000, "retry_timeout": 0}'
+const NODE_OPTIONS = ['idle: 6_000,', 'retry: 1,', 'failures: 1_000_000,']
+
+/** The seconds for which other software waits for a reply. */
+const FIXED_TIMEOUTS = { PHP: 5, CodeIgniter: 5, 'LemonLDAP::NG': 1 }
 
 const PLANNED_RESTARTS =
   'From Debian 13 on, systemctl restart and package upgrades need no client setting.'
@@ -23,13 +27,7 @@ export const CLIENT_SETTINGS: readonly ClientSettings[] = [
   {
     software: 'Django',
     place: 'the OPTIONS of PyMemcacheCache in settings.py',
-    lines: [
-      '"connect_timeout": 6,',
-      '"timeout": 6,',
-      '"retry_timeout": 0,',
-      '"dead_timeout": 0,',
-      '"retry_attempts": 1_000_000,',
-    ],
+    lines: ['"retry_timeout": 0,', '"retry_attempts": 1_000_000,'],
   },
   {
     software: 'Rails',
@@ -47,19 +45,14 @@ export const CLIENT_SETTINGS: readonly ClientSettings[] = [
     lines: [`cache_backend_options = {"behaviors": ${PYLIBMC_BEHAVIORS}}`],
   },
   {
-    software: 'PHP',
-    place: 'php.ini',
-    lines: ['memcached.sess_connect_timeout = 6000', 'memcached.sess_persistent = Off'],
-  },
-  {
     software: 'Laravel',
     place: 'each memcached store of config/cache.php',
     lines: [`'options' => ${PHP_OPTIONS},`],
   },
   {
     software: 'Symfony',
-    place: 'the code that creates the client of MemcachedSessionHandler',
-    lines: [`$memcached->setOptions(${PHP_OPTIONS});`],
+    place: 'the DSN of framework.session',
+    lines: ["handler_id: 'memcached://127.0.0.1:11211?poll_timeout=6000'"],
   },
   {
     software: 'MediaWiki',
@@ -79,14 +72,20 @@ export const CLIENT_SETTINGS: readonly ClientSettings[] = [
   { software: 'rate-limiter-flexible', place: 'the options of its client', lines: NODE_OPTIONS },
 ]
 
-/** What the takeover and a join print; nothing if none of this software has settings. */
+/** What the takeover and a join print; nothing if none of this software is known here. */
 export function describeClientSettings(recognized: Iterable<string>): string[] {
   const names = new Set(recognized)
   const advice = CLIENT_SETTINGS.filter(({ software }) => names.has(software)).flatMap(
     ({ software, place, lines }) => [
-      `${software} needs these client timeouts to wait out this switch, a crash or a failover. Set them in ${place}:`,
+      `${software} needs these client settings to wait out this switch, a crash or a failover. Set them in ${place}:`,
       ...lines.map((line) => `    ${line}`),
     ],
   )
+  for (const [software, seconds] of Object.entries(FIXED_TIMEOUTS)) {
+    if (!names.has(software)) continue
+    advice.push(
+      `${software} has no timeout to set. It waits ${seconds} s, so a longer pause fails the pages that are running.`,
+    )
+  }
   return advice.length === 0 ? [] : [...advice, PLANNED_RESTARTS]
 }

@@ -11,13 +11,14 @@
 import { mkdtempSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { makeDirectory } from '../../support/processes.ts'
 import type { Container } from '../package/container.ts'
 import { canBootWith } from '../package/debian.ts'
+import { type Application, MEDIAWIKI, SIMPLESAMLPHP } from './applications.ts'
 import { buildImage } from './machine.ts'
-import { type Column, Site } from './site.ts'
+import { addOurSettings, type Column, Site } from './site.ts'
 import { STEPS } from './steps.ts'
 import { type Cell, formatTable } from './table.ts'
 import type { Visit } from './users.ts'
@@ -27,9 +28,14 @@ const FILE_SYSTEMS_MS = 1_200_000
 const SHOW_LOGS = `tail /var/log/apache2/error.log
   journalctl --lines 20 --output short-unix --unit raftcached-serve`
 
+const STOCK: Column = {
+  title: 'raftcached, stock settings',
+  server: 'raftcached',
+  hasOurSettings: false,
+}
 const COLUMNS: readonly Column[] = [
   { title: 'memcached', server: 'memcached', hasOurSettings: false },
-  { title: 'raftcached, stock settings', server: 'raftcached', hasOurSettings: false },
+  STOCK,
   { title: 'raftcached, our settings', server: 'raftcached', hasOurSettings: true },
 ]
 
@@ -50,6 +56,19 @@ function defineTests() {
     process.stdout.write(`${formatTable(columns, cells)}\n`)
     await rm(directory, { recursive: true })
   }, FILE_SYSTEMS_MS)
+
+  test('MediaWiki and SimpleSAMLphp outlast a pause only with our settings', SLOW, async () => {
+    const site = new Site(mkdtempSync(join(directory, 'site-')), STOCK)
+    onTestFinished(() => site.stop(), FILE_SYSTEMS_MS)
+    await site.start(image)
+    await site.front.run('raftcached takeover --yes')
+    for (const application of [MEDIAWIKI, SIMPLESAMLPHP]) {
+      expect.soft(await outlastsPause(site, application), application.name).toBe(false)
+      addOurSettings(site.front, application)
+      await site.front.run('systemctl restart apache2')
+      expect.soft(await outlastsPause(site, application), application.name).toBe(true)
+    }
+  })
 
   describe.each(columns)('$title', (column) => {
     let site: Site
@@ -74,6 +93,20 @@ function defineTests() {
       })
     }
   })
+}
+
+/** The pause lasts for 5.5 s from the page's first request, which is when a socket has unread bytes. */
+async function outlastsPause(site: Site, application: Application): Promise<boolean> {
+  const browser = site.newBrowser()
+  await application.logIn(browser)
+  expect(await application.isLoggedIn(browser)).toBe(true)
+  await site.front.run('systemctl kill --signal STOP memcached')
+  const resumed =
+    site.front.run(`until grep -qE ':2BCB \\S+ 01 \\S+:0*[1-9A-F]' /proc/net/tcp; do sleep 0.02; done
+    sleep 5.5; systemctl kill --signal CONT memcached`)
+  const isLoggedIn = await application.isLoggedIn(browser).catch(() => false)
+  await resumed
+  return isLoggedIn
 }
 
 function expectPromises(cell: Cell): void {

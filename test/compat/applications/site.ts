@@ -69,7 +69,7 @@ export class Site {
   }
 }
 
-function addOurSettings(machine: Container, { name, settingsFile }: Application): void {
+export function addOurSettings(machine: Container, { name, settingsFile }: Application): void {
   const { lines = [] } = CLIENT_SETTINGS.find(({ software }) => software === name) ?? {}
   for (const line of lines) appendFileSync(join(machine.root, settingsFile), `${line}\n`)
 }

@@ -12,9 +12,7 @@ const FILES = {
   // As in docs/guides/connect-a-client.md.
   'etc/php/8.2/cli/conf.d/99-sessions.ini': `session.save_handler = memcached
 session.save_path = "127.0.0.1:11211"
-session.gc_maxlifetime = 86400
-memcached.sess_connect_timeout = 6000
-memcached.sess_persistent = Off`,
+session.gc_maxlifetime = 86400`,
   'etc/systemd/system/site.service': `[Unit]
 Requires=memcached.service
 After=memcached.service

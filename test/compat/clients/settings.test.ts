@@ -1,0 +1,165 @@
+/**
+ * Each client setting that we print or document makes its real client outlast a fault, and the client
+ * fails without that one setting. compat/applications does the same for MediaWiki and SimpleSAMLphp.
+ *
+ * A program of settings/ stores an item, and prints `ready`. For each line of its input, it reads the
+ * item, and repeats the line with `hit` or `failed`.
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { CLIENT_SETTINGS } from '../../../src/protocol/client-settings.ts'
+import { blocksOf } from '../../support/docs/pages.ts'
+import { longDescribe } from '../../support/long.ts'
+import { PYTHON } from '../../support/processes.ts'
+import { TestStandalone } from '../../support/standalone.ts'
+import { Program } from './program.ts'
+import { Relay } from './settings/relay.ts'
+
+const GUIDE = 'docs/guides/connect-a-client.md'
+/** Between the 5 s of several clients and our 6 s. */
+const PAUSE_MS = 5_500
+const ERROR_MS = 200
+
+type Fault = (relay: Relay, client: Program) => Promise<void>
+
+const pause: Fault = async (relay) => relay.pause(PAUSE_MS)
+
+function errors(count: number): Fault {
+  return async (relay, client) => {
+    relay.isFailing = true
+    for (let sent = 0; sent < count; sent++) {
+      client.say('earlier')
+      await delay(ERROR_MS)
+    }
+    relay.isFailing = false
+  }
+}
+
+const [fewErrors, manyErrors] = [errors(2), errors(12)]
+
+const closedPort: Fault = async (relay, client) => {
+  relay.close()
+  await fewErrors(relay, client)
+  await relay.listen()
+}
+
+interface Client {
+  readonly software: string
+  readonly command: readonly [string, ...string[]]
+  /** For a client that only the guide names. */
+  readonly settings?: string | undefined
+  /** The text of each setting, and a fault that needs the setting. */
+  readonly needs: readonly (readonly [RegExp, Fault])[]
+}
+
+const PROGRAMS = {
+  python: [PYTHON, '-I', '../settings/client.py'],
+  ruby: ['ruby', '../settings/client.rb'],
+  php: ['php', '../settings/client.php'],
+  node: [process.execPath, '../settings/client.mjs'],
+} as const
+
+const PYLIBMC_NEEDS = [
+  [/"_poll_timeout": \d+,/, pause],
+  [/"retry_timeout": \d+/, closedPort],
+] as const
+const NODE_NEEDS = [
+  [/idle: \w+,/, pause],
+  [/retry: \w+,/, fewErrors],
+  [/failures: \w+,/, manyErrors],
+] as const
+
+const CLIENTS: readonly Client[] = [
+  {
+    software: 'Django',
+    command: PROGRAMS.python,
+    needs: [
+      [/"retry_timeout": \d+,/, fewErrors],
+      [/"retry_attempts": \w+,/, manyErrors],
+    ],
+  },
+  {
+    software: 'Rails',
+    command: PROGRAMS.ruby,
+    needs: [
+      [/socket_timeout: \d+,/, pause],
+      [/down_retry_delay: \d+/, manyErrors],
+    ],
+  },
+  { software: 'Flask-Session', command: PROGRAMS.python, needs: PYLIBMC_NEEDS },
+  { software: 'Celery', command: PROGRAMS.python, needs: PYLIBMC_NEEDS },
+  { software: 'Laravel', command: PROGRAMS.php, needs: [[/\\Memcached::\w+ => \d+/, pause]] },
+  { software: 'Symfony', command: PROGRAMS.php, needs: [[/\?poll_timeout=\d+/, pause]] },
+  {
+    software: 'PHP',
+    command: PROGRAMS.php,
+    settings: blocksOf('php', GUIDE)[0],
+    needs: [[/\$cache->setOption\(.*/, pause]],
+  },
+  { software: 'express-session', command: PROGRAMS.node, needs: NODE_NEEDS },
+  { software: 'rate-limiter-flexible', command: PROGRAMS.node, needs: NODE_NEEDS },
+  {
+    software: 'memjs',
+    command: PROGRAMS.node,
+    settings: /memjs\.Client\.create.*\{(.*)\}/.exec(blocksOf('js', GUIDE).join(''))?.[1],
+    needs: [[/timeout: \d+/, pause]],
+  },
+]
+
+function settingsOf({ software, settings }: Client): string {
+  const printed = CLIENT_SETTINGS.find((each) => each.software === software)
+  return settings ?? printed?.lines.join('\n') ?? ''
+}
+
+test('every program with printed settings is tested', () => {
+  const tested = [...CLIENTS.map(({ software }) => software), 'MediaWiki', 'SimpleSAMLphp']
+  expect(CLIENT_SETTINGS.filter(({ software }) => !tested.includes(software))).toEqual([])
+})
+
+test.each(CLIENTS)('every setting of $software is tested', (client) => {
+  const rest = client.needs.reduce(
+    (text, [setting]) => text.replace(setting, ''),
+    settingsOf(client),
+  )
+  expect(rest.replace(/127\.0\.0\.1|11211/g, '')).not.toMatch(/\d/)
+})
+
+longDescribe('in the real client', defineTests)
+
+function defineTests(): void {
+  let server: TestStandalone
+
+  beforeAll(async () => {
+    server = await TestStandalone.prepare()
+    await server.start()
+  })
+
+  afterAll(() => server.stop())
+
+  async function readAfter(fault: Fault, client: Client, settings: string): Promise<string> {
+    const relay = new Relay(server.port)
+    const [command, ...args] = client.command
+    const port = await relay.listen()
+    const program = new Program(command, [...args, client.software, `${port}`, settings])
+    try {
+      await program.hear(/^ready$/m)
+      await fault(relay, program)
+      program.say('last')
+      return await program.hear(/(?<=^last )\w+\n/m).then((outcome) => outcome.trim())
+    } finally {
+      await program.stop()
+      relay.close()
+    }
+  }
+
+  for (const client of CLIENTS) {
+    const settings = settingsOf(client)
+    for (const [setting, fault] of client.needs) {
+      test(`${client.software} needs ${setting.exec(settings)?.[0]}`, async () => {
+        const variants = [settings, settings.replace(setting, '')]
+        const outcomes = await Promise.all(variants.map((each) => readAfter(fault, client, each)))
+        expect(outcomes).toEqual(['hit', 'failed'])
+      })
+    }
+  }
+}
