@@ -12,9 +12,12 @@ import type { HealthCondition } from '../protocol/cluster/conditions.ts'
 import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { withoutShard } from '../protocol/cluster/shard-map.ts'
 import {
+  type ClusterStatus,
+  describeEmptyStart,
   describeOpenPorts,
   describeUnusedData,
   type MemberStatus,
+  MISSING_LOGIN,
   quorumSize,
 } from '../protocol/cluster/status.ts'
 import { listed } from '../protocol/words.ts'
@@ -81,6 +84,12 @@ export function diagnose(observation: Observation): Problem[] {
     ),
     ...balancerProblems(observation, members),
     ...missingStats(observation, members),
+    ...ownWarnings(observation, 'loginMissing', (own) =>
+      own.isLoginMissing ? [MISSING_LOGIN] : [],
+    ),
+    ...ownWarnings(observation, 'startedEmpty', ({ startedEmptyIn }) =>
+      startedEmptyIn === undefined ? [] : [describeEmptyStart(startedEmptyIn)],
+    ),
     ...ignoredSettings(observation),
     ...openPorts(observation),
     ...shards.flatMap(twoVoters),
@@ -353,14 +362,25 @@ function reportedProblems(
   return [...problems.values()]
 }
 
-function ignoredSettings(observation: Observation): ProblemDraft[] {
-  const { status, balancers } = observation
-  const ofServers = status.members.flatMap((member) => {
-    const where = status.members.length > 1 ? `on ${clientAddressText(member)}, ` : ''
-    const texts = ownStatusOf(member.id, observation)?.settingWarnings ?? []
-    return texts.map((text) => problem('settingIgnored', where + text, { server: member.id }))
+/** What each server reports about its own start. */
+function ownWarnings(
+  observation: Observation,
+  code: ProblemCode,
+  textsOf: (own: ClusterStatus) => readonly string[],
+): ProblemDraft[] {
+  const { members } = observation.status
+  return members.flatMap((member) => {
+    const where = members.length > 1 ? `on ${clientAddressText(member)}, ` : ''
+    const own = ownStatusOf(member.id, observation)
+    return (own ? textsOf(own) : []).map((text) =>
+      problem(code, where + text, { server: member.id }),
+    )
   })
-  const ofBalancers = balancers.flatMap((balancer) =>
+}
+
+function ignoredSettings(observation: Observation): ProblemDraft[] {
+  const ofServers = ownWarnings(observation, 'settingIgnored', (own) => own.settingWarnings ?? [])
+  const ofBalancers = observation.balancers.flatMap((balancer) =>
     (balancer.status?.settingWarnings ?? []).map((text) =>
       problem('settingIgnored', `on load balancer ${addressText(balancer)}, ${text}`),
     ),

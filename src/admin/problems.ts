@@ -380,6 +380,20 @@ const DEFINITIONS = {
       otherwise: 'This is normal after a failover. If it lasts, read the logs of the servers.',
     },
   },
+  /** A server runs without `--auth-file`, although its data has required a login. */
+  loginMissing: {
+    ...WARNING,
+    summary: 'The items no longer require a login',
+    advice:
+      'With the package, set RAFTCACHED_AUTH_FILE or RAFTCACHED_ALLOW_ANONYMOUS=1 in /etc/raftcached/serve.env, and restart the service.',
+  },
+  /** The service has found its data directory empty, although it had data before. */
+  startedEmpty: {
+    ...WARNING,
+    summary: 'A server has started without its data',
+    advice:
+      'If a disk is not mounted, follow docs/guides/recover.md#the-server-has-started-empty in /usr/share/doc/raftcached.',
+  },
   /** A variable or a line of a configuration file is ignored, or is not read as it seems to be meant. */
   settingIgnored: {
     ...ADVISORY,

@@ -24,6 +24,8 @@ export const APPLIED_CONFIG = '/etc/raftcached/memcached.conf.applied'
 export const TOKEN_FILE = '/etc/raftcached/cluster.token'
 /** Names the cluster whose sessions an undo has copied to memcached. */
 export const COPIED_FROM_FILE = '/etc/raftcached/copied-from'
+/** The service creates this file once it has data. */
+export const HAD_DATA_FILE = '/etc/raftcached/had-data'
 export const JOURNAL_FILE = '/etc/raftcached/unfinished'
 
 export const DATA_DIRECTORY = SERVICE_DIRECTORY

@@ -139,6 +139,7 @@ export class Server {
       serverId: () => this.id,
       heardBalancers: () => this.balancers,
       whyNoAddress: () => this.#member.whyNoAddress,
+      isLoginMissing: () => admission.isLoginMissing,
       linkConditions: () => [
         ...this.#member.linkConditions,
         ...(this.#strangers?.conditions ?? []),

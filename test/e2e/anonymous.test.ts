@@ -1,12 +1,17 @@
 /** A real server that is started without --auth-file in a cluster with users. */
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { withLogin } from '../../src/client/login.ts'
+import { MISSING_LOGIN } from '../../src/protocol/cluster/status.ts'
 import { writeSecret } from '../support/auth/guarded-cluster.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
 import { io } from '../support/processes.ts'
 import { tryCli } from '../support/run-cli.ts'
+import { TestStandalone } from '../support/standalone.ts'
 
 test('a server without users rejects clients, shows in the status, and serves with --allow-anonymous', async () => {
   const cluster = await TestCluster.prepare(2)
@@ -34,4 +39,27 @@ test('a server without users rejects clients, shows in the status, and serves wi
   await cluster.killServer(third)
   cluster.startServer(third, '--hport', hport, '--allow-anonymous')
   await untilReply(404, 'notFound')
+}, 60_000)
+
+test('a single server warns of a forgotten --auth-file, until --allow-anonymous accepts that', async () => {
+  const server = await TestStandalone.prepare()
+  onTestFinished(() => server.stop())
+  const users = join(server.directory, 'users')
+  writeFileSync(users, 'anna:secret\n', { mode: 0o600 })
+  const restart = async (...flags: string[]) => {
+    await server.kill('SIGTERM')
+    await server.start(...flags)
+    return tryCli('store', ['status', '--check', '--server', server.address])
+  }
+  await server.start('--auth-file', users)
+
+  for (const _ of ['first', 'second']) {
+    const { stdout, code } = await restart()
+    for (const text of [stdout.replace(/\s+/g, ' '), server.log])
+      expect(text).toContain(MISSING_LOGIN)
+    expect(code).toBe(1)
+  }
+  expect(await restart('--allow-anonymous')).toMatchObject({ code: 0 })
+  expect(await restart()).toMatchObject({ code: 0 })
+  expect(server.log).not.toContain(MISSING_LOGIN)
 }, 60_000)

@@ -24,6 +24,7 @@ import { defaultDirectory, serverName } from '../../lib/standalone.ts'
 import { isInBackground, reportStart } from '../../lib/start-report.ts'
 import { StartWatch } from '../../lib/start-watch.ts'
 import { claimConnections } from './connection-store.ts'
+import { watchEmptyStart } from './empty-start.ts'
 import { serveEndpoints } from './endpoints.ts'
 import type { ResolvedFlags } from './flags.ts'
 import { assertCompatible, assertHttpPort, isClustered, resolveFlags } from './flags.ts'
@@ -119,6 +120,7 @@ async function serve(
   const predecessor = Predecessor.find(logger)
   const start = { directory, hasPredecessor: predecessor !== null }
   const role = await serveRoleOf(flags, listen, client, logger, start)
+  const startedEmptyIn = isLocalService ? await watchEmptyStart(io.disk, logger, directory) : null
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
   process.on('SIGUSR1', stopGracefully)
 
@@ -176,6 +178,7 @@ async function serve(
       aroundStop: (stopping, stop) => restart?.stop(stopping, stop) ?? stop(),
       beforeReady: (started) => {
         closeInherited()
+        if (startedEmptyIn) started.reports.startedEmptyIn = startedEmptyIn
         started.reports.settingWarnings = () => {
           const stored = started.replica?.raft.config
           const isComparable = stored && stored.members.length > 0

@@ -7,12 +7,14 @@
  * introduced by a rolling restart.
  *
  * A marker file records that the cluster requires a login. Without it, a restarted server that
- * reaches no peer would serve local reads from its own data.
+ * reaches no peer would serve local reads from its own data. If no member has users any more, the
+ * first server to decide keeps its marker, and warns.
  */
 import type { Users } from '../../auth/users.ts'
 import type { Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { replaceFile } from '../../io/replace-file.ts'
+import { MISSING_LOGIN } from '../../protocol/cluster/status.ts'
 import type { Admits } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -86,6 +88,10 @@ export class Admission {
     return this.#isServing
   }
 
+  get isLoginMissing(): boolean {
+    return this.#isServing && this.#isMarked && !this.#options.users
+  }
+
   get whyNotServing(): string {
     return this.whyRefused ?? UNDECIDED
   }
@@ -140,7 +146,8 @@ export class Admission {
       (!this.#hasHeard('users') && this.#hasHeardEnough(this.#membership, unheard.length))
     if (!mayServe) return others.forEach(greet)
     this.#isServing = true
-    this.#setMarker(false)
+    if (this.#hasHeard('anybody')) this.#setMarker(false)
+    if (this.isLoginMissing) this.#options.logger.warn({}, MISSING_LOGIN)
     if (this.#hasLoggedRefusal) {
       this.#options.logger.info({}, 'serving clients now: not all other members require a login')
     }

@@ -62,6 +62,7 @@ export interface ReportsOptions {
   readonly serverId: () => string
   readonly heardBalancers: () => readonly HeardBalancer[]
   readonly whyNoAddress: () => string | null
+  readonly isLoginMissing: () => boolean
   readonly linkConditions: () => readonly HealthCondition[]
   /** Whether another member is known to be loading its data, or counts as silent only because it was. */
   readonly isLoading: (id: string, isSilent: boolean) => boolean
@@ -75,6 +76,7 @@ export class Reports {
   /** See `ClusterStatus`. */
   openPorts: readonly string[] = []
   settingWarnings: () => readonly string[] = () => []
+  startedEmptyIn: () => string | null = () => null
   /** Provides `stats recent`; null if no history is recorded. */
   recent: ((isAll: boolean, withAudit: boolean) => Recent) | null = null
   readonly #options: ReportsOptions
@@ -223,6 +225,7 @@ export class Reports {
     const isRefused = own.some(({ code }) => code === 'foreignData')
     if (this.replica?.raft.config.growth && !isRefused && !hasToken) conditions.push(NOT_REPLICATED)
     const settingWarnings = this.settingWarnings()
+    const startedEmptyIn = this.startedEmptyIn()
     const whyNoAddress = this.#options.whyNoAddress()
     return {
       ...status,
@@ -242,6 +245,8 @@ export class Reports {
       ...(this.#options.isStandalone && { isStandalone: true }),
       ...(this.openPorts.length > 0 && { openPorts: this.openPorts }),
       ...(settingWarnings.length > 0 && { settingWarnings }),
+      ...(this.#options.isLoginMissing() && { isLoginMissing: true }),
+      ...(startedEmptyIn !== null && { startedEmptyIn }),
     }
   }
 

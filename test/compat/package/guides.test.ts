@@ -82,8 +82,8 @@ function defineTests() {
     await first.ask(`delete ${EARLY}`, `set ${LATE} 0 0 1`, 'x')
     await first.run(`raftcached restore ${backup} --live --key ${EARLY}`)
 
-    const startEmpty = blocksOf('recover', 'One machine of three has lost its data')
-    await follow(first, ...startEmpty)
+    const [startEmpty = ''] = blocksOf('recover', 'One machine of three has lost its data')
+    expect(await follow(first, startEmpty)).not.toContain('started empty')
     expect(await keysAt(first)).toEqual([EARLY, LATE])
 
     const [reset = '', restore = ''] = blocksOf('back-up', 'Restore a whole server')
@@ -100,6 +100,30 @@ function defineTests() {
     expect(await follow(first, 'journalctl --sync', ...findFlush)).toMatch(/audit: .*flush_all: OK/)
   })
 
+  test('a disk that is not mounted is reported, mounted and emptied', SLOW, async () => {
+    const machine = await boot()
+    const data = '/var/lib/raftcached-serve'
+    await machine.run(`mkdir -p /srv/disk ${data}; mount --bind /srv/disk ${data}`)
+    await machine.run('raftcached takeover --yes; raftcached status --check')
+    await machine.reboot()
+    for (const command of ['systemctl start memcached', 'systemctl restart memcached']) {
+      const status = await machine.run(`${command}; ! raftcached status --check`)
+      expect(status).toContain('started empty')
+    }
+    expect(await machine.run('journalctl -u raftcached-serve')).toContain('started empty')
+
+    const [mount = '', accept = ''] = blocksOf('recover', 'The server has started empty')
+    await follow(machine, `echo '/srv/disk ${data} none bind' >>/etc/fstab`, mount)
+    await machine.run('raftcached status --check')
+    await machine.expectSessions('raftcached', [machine])
+
+    const [moveContents = ''] = blocksOf('recover', 'If the directory is a mount point')
+    const stop = 'systemctl stop raftcached-serve.socket raftcached-serve'
+    await follow(machine, stop, `data=${data}`, moveContents, 'systemctl start raftcached-serve')
+    await follow(machine, accept, 'raftcached status --check')
+    expect(await machine.ask('stats')).toContain('STAT curr_items 0')
+  })
+
   test('a new machine gets the sessions and the mode of a lost machine', SLOW, async () => {
     const [lost, fresh] = await Promise.all([boot(), boot()])
     await follow(lost, 'raftcached takeover --yes', 'raftcached backup monday.keystore')
@@ -110,7 +134,8 @@ function defineTests() {
       copyFileSync(join(lost.root, file), join(fresh.root, file))
     }
 
-    await follow(fresh, ...blocksOf('back-up', 'Restore a whole server'))
+    const restored = await follow(fresh, ...blocksOf('back-up', 'Restore a whole server'))
+    expect(restored).toContain('sudo systemctl start raftcached-serve')
     await fresh.ask('set page 0 0 1', 'x')
     await follow(fresh, ...blocksOf('maintain', 'Restart'))
     expect(await fresh.ask('get page')).toBe('END')
