@@ -32,6 +32,10 @@ jobs:
   all:
     runs-on: ubuntu-latest
     timeout-minutes: 90
+    # The tests need Debian's packages, and root for namespaces and mounts.
+    container:
+      image: node:24-bookworm
+      options: --privileged --init
     strategy:
       fail-fast: false
       matrix:
@@ -40,15 +44,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
-      - uses: actions/setup-node@v5
-        with:
-          node-version-file: .node-version
-          cache: npm
-      - run: npm ci
       - uses: mamba-org/setup-micromamba@v2
-      # Some tests need root, for namespaces and mounts.
-      - run: sudo apt-get install --yes debian-archive-keyring
-      - run: sudo env "PATH=$PATH" test/install-peers.sh all
       - run: |
-          sudo chown -R root: .
-          sudo env "PATH=$PATH" npm run suite -- all --shard ${{ matrix.part }}/4
+          chown -R root: .
+          npm ci
+          test/install-peers.sh all
+          npm run suite -- all --shard ${{ matrix.part }}/4

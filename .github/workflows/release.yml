@@ -8,6 +8,9 @@ permissions:
   contents: read
 
 jobs:
+  checks:
+    uses: ./.github/workflows/test.yml
+
   packages:
     strategy:
       matrix:
@@ -32,7 +35,7 @@ jobs:
           path: packages/
 
   publish:
-    needs: packages
+    needs: [checks, packages]
     runs-on: ubuntu-latest
     timeout-minutes: 40
     permissions:

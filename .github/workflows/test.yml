@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -12,17 +13,18 @@ jobs:
   gate:
     runs-on: ubuntu-latest
     timeout-minutes: 30
+    # The tests need Debian's packages, and root for namespaces and mounts.
+    container:
+      image: node:24-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
-      - uses: actions/setup-node@v5
-        with:
-          node-version-file: .node-version
-      # Some tests need root, for namespaces and mounts.
+      - uses: mamba-org/setup-micromamba@v2
       - run: |
-          sudo chown -R root: .
-          sudo env "PATH=$PATH" .ci/run
+          chown -R root: .
+          .ci/run
 
   linux:
     runs-on: ubuntu-latest

@@ -46,6 +46,11 @@ test('only the changelog and the formats mention earlier versions', () => {
   expect(mentionsOf(pattern, pages)).toEqual([])
 })
 
+test('only the figures name the current version, so that a release changes no other page', () => {
+  const pages = ['README.md', ...MANUAL].filter((page) => !/(performance|formats)\.md$/.test(page))
+  expect(mentionsOf(new RegExp(version.replaceAll('.', '\\.'), 'g'), pages)).toEqual([])
+})
+
 test('the design pages mention no protocol version', () => {
   const pages = MANUAL.filter((page) => page.startsWith('docs/internals/design/'))
   expect(mentionsOf(/protocols? (versions? )?\d+/gi, pages)).toEqual([])

@@ -1,7 +1,7 @@
 /** Access to the fixtures of earlier releases; see the README in test/testdata/release. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { gunzipSync } from 'node:zlib'
 import { ROOT } from '../../support/root.ts'
@@ -19,7 +19,7 @@ export async function command(name: 'store' | 'client', ...args: string[]): Prom
 }
 
 export function releaseFile(name: string): string {
-  return join(DIRECTORY, name)
+  return resolve(DIRECTORY, name)
 }
 
 export function readRelease(name: string): string {

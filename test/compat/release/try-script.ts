@@ -13,11 +13,14 @@ const SCRIPT = `
   ip link set lo up && mount -t tmpfs tmpfs /run && ln -s "$ROOT" checkout || exit
   bash "$1" checkout 2>&1 || echo failed`
 
-/** @returns the script's output. */
-export async function tryRelease(commit: string): Promise<string> {
+/**
+ * @param release A directory of test/testdata/release, or an absolute path.
+ * @returns the script's output.
+ */
+export async function tryRelease(release: string): Promise<string> {
   const directory = testDirectory()
   const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter)
-  const args = [...NAMESPACES, 'bash', '-c', SCRIPT, 'bash', releaseFile(`${commit}/try.sh`)]
+  const args = [...NAMESPACES, 'bash', '-c', SCRIPT, 'bash', releaseFile(`${release}/try.sh`)]
   const { stdout } = await run('unshare', args, {
     cwd: directory,
     env: { PATH, ROOT, HOME: directory, TMPDIR: directory },
