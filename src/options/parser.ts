@@ -46,7 +46,10 @@ export function addTableOption(
   const { name, long, parse, choices, variable, group, negationHelp } = spec
   const option = new TableOption(name, spec.flags, spec.help)
   if (parse) option.argParser(parse as (text: string) => unknown)
-  if (choices) option.choices(choices)
+  if (choices) {
+    const check = option.choices(choices).parseArg
+    option.argParser((text, previous) => check?.(text.toLowerCase(), previous))
+  }
   if (spec.default !== undefined) option.default(spec.default, spec.defaultText)
   if (variable !== null && whySkipped(spec, variables) === null) option.env(variable)
   option.makeOptionMandatory(spec.isRequired ?? false)

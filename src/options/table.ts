@@ -44,6 +44,7 @@ import {
   parseHost,
   parseHttpPort,
   parseItemSize,
+  parseListenAddress,
   parseMode,
   parseNames,
   parsePeers,
@@ -519,7 +520,7 @@ const OPTIONS = {
   metricsAddress: {
     flags: '--metrics-address <host:port>',
     help: 'also serve /metrics and the probes, and no item, at this address, such as 0.0.0.0:9150',
-    parse: parseAddress,
+    parse: parseListenAddress,
     group: 'http',
     commands: SERVERS,
   },

@@ -40,6 +40,11 @@ export function parseAddress(text: string): Address {
   return { host: address.host, port: parsePort(address.port) }
 }
 
+/** Like `parseAddress`, but `:PORT` means all IPv4 interfaces, as exporters for Prometheus write it. */
+export function parseListenAddress(text: string): Address {
+  return parseAddress(text.trim().replace(/^(?=:\d+$)/, '0.0.0.0'))
+}
+
 export function parseAddresses(text: string): Address[] {
   return text.split(',').map(parseAddress)
 }

@@ -69,8 +69,9 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
-The backup contains every write acknowledged before it began, and the cluster stays available.
-It is read from a follower if possible, and verified before the file gets its final name.
+The backup contains every write of a kept key that was acknowledged before it began. Cached keys
+may be missing, and a volatile cache is never included. The cluster stays available.
+The backup is read from a follower if possible, and verified before the file gets its final name.
 With - as the file, it is verified in $TMPDIR and then written to standard output; likewise for a
 named pipe or a device.
 

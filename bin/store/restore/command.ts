@@ -3,9 +3,11 @@
  * cluster.
  */
 
+import { existsSync, realpathSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { addOptions } from '../../../src/options/parser.ts'
+import { SERVICE_DIRECTORY } from '../../../src/options/service-paths.ts'
 import type { FlagsOf } from '../../../src/options/table.ts'
 import { parseDirectory } from '../../../src/options/values.ts'
 import { SHARDS_MAX } from '../../../src/protocol/cluster/shard-state.ts'
@@ -29,6 +31,8 @@ interface RestoreFlags extends FlagsOf<'restore'>, LiveFlags {
 /** The options that only one of the two modes uses, by attribute name. */
 const LIVE_ONLY = ['key', 'prefix', 'overwrite', 'dryRun', 'server', 'lb', 'lbip', 'lbport']
 const OFFLINE_ONLY = ['data', 'cip', 'cport', 'sip', 'sport', 'advertiseCip', 'advertiseSip']
+
+const START_SERVICE = 'Start the server with: sudo systemctl start raftcached-serve'
 
 export function register(program: Command): void {
   const command = program
@@ -113,6 +117,12 @@ async function restoreOffline(named: string, flags: RestoreFlags): Promise<void>
   })
 }
 
+function isServiceDirectory(directory: string): boolean {
+  return (
+    existsSync(SERVICE_DIRECTORY) && realpathSync(directory) === realpathSync(SERVICE_DIRECTORY)
+  )
+}
+
 /**
  * @param directories One for each shard of the new cluster.
  * @param address The first server's address; the others get consecutive ports.
@@ -138,16 +148,19 @@ async function restoreFrom(
     const data = shellWord(resolve(directory))
     return `  ${programCommand()} addsrv --data ${data} --cport ${cport} --sport ${sport}`
   })
+  const ofOtherDirectory = [
+    'For one server, or the first of three machines, start raftcached serve with the same --data.',
+    'For a dedicated cluster, start a load balancer with fresh data, then this server with:',
+    ...starts,
+    'and others with empty directories: writes are accepted once there are two servers.',
+  ]
   const [first] = servers
   const lines =
     servers.length === 1
       ? [
           `server ${first?.serverId} of the new cluster ${clusterId}: ${counted(first?.itemCount ?? 0, 'item')}, ${asOf}`,
           '',
-          'For one server, or the first of three machines, start raftcached serve with the same --data.',
-          'For a dedicated cluster, start a load balancer with fresh data, then this server with:',
-          ...starts,
-          'and others with empty directories: writes are accepted once there are two servers.',
+          ...(isServiceDirectory(directories[0] ?? '') ? [START_SERVICE] : ofOtherDirectory),
         ]
       : [
           `the new cluster ${clusterId} has ${servers.length} shards, ${asOf}`,

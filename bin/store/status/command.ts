@@ -30,7 +30,7 @@ export function register(program: Command): void {
       '--check',
       'exit with status 1 if there is a problem (a line that begins with !, but not with "! warning:")',
     )
-    .option('--wait', 'first wait until one server can safely be restarted')
+    .option('--wait', 'first wait until the servers are ready for the next restart')
     .option(
       '--timeout <ms>',
       'with --wait: fail after this long, and print the reason',
@@ -40,6 +40,9 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
+--wait lets a rolling restart go on. With three or more servers, the others then serve while one
+is down. With fewer, a restart loses nothing, but the first or only server takes the service with it.
+
 Columns of --verbose:
   behind    entries of the leader's log that the server is not known to have
   heard     time since the queried load balancer or server last heard from the server

@@ -29,6 +29,9 @@ import { mergeLeaderHistories } from './leader-history.ts'
 import { serverFlagOf } from './server-flag.ts'
 import { verdictOf } from './verdict.ts'
 
+/** The page shows a backup as one event, its result. The log and `/v1/events` have these steps too. */
+const BACKUP_STEP = /^audit: (anonymous|user \S+) at \S+ (backup: (started|sent )|record-backup )/
+
 /** The limit for all servers combined. */
 const EVENTS_MAX = 300
 /** Every server has counted a second by this long after it ends. */
@@ -59,7 +62,8 @@ export function snapshotOf(
   const items = clusterGroups(overview).find(({ title }) => title === 'Items')
   const shards = shardsOf(observation)
   const events = records.flatMap(({ id: server, address, events, audit = [] }) => {
-    const all = [...events, ...audit.map((event) => ({ ...event, isAudit: true }))]
+    const notable = audit.filter(({ level, text }) => level !== 'info' || !BACKUP_STEP.test(text))
+    const all = [...events, ...notable.map((event) => ({ ...event, isAudit: true }))]
     return all.map((event) => ({ ...event, server, address }))
   })
   return {

@@ -180,7 +180,7 @@ export function describeOverridden(stored: StoredSettings, options: StartOptions
       return `--${name} is not applied, because with the prefixes of raftcached config, ${why}: remove some`
     const step = isApplied(stored, options, name)
       ? 'nothing needs to change if you have added the other prefixes'
-      : `update the options, or run ${commandFor(name, given)}`
+      : `update the options, or run ${commandFor(stored, name, given)}`
     return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; ${step}`
   })
 }
@@ -192,7 +192,7 @@ export function overriddenSettings(
 ): { readonly name: string; readonly command: string }[] {
   return differences(stored, options)
     .filter(([name]) => !isApplied(stored, options, name))
-    .map(([name, , given]) => ({ name, command: commandFor(name, given) }))
+    .map(([name, , given]) => ({ name, command: commandFor(stored, name, given) }))
 }
 
 /** A list may have more prefixes than its option. */
@@ -203,7 +203,10 @@ function isApplied({ eviction }: StoredSettings, options: StartOptions, setting:
 }
 
 /** Without `--add`, the command would drop the prefixes that the option lacks. */
-function commandFor(name: string, words = ''): string {
+function commandFor(stored: StoredSettings, name: string, words = ''): string {
+  // Eviction cannot end while cache mode is on.
+  if (name === 'evict' && words === 'none' && stored.cacheMode)
+    return 'raftcached config cache-mode off && raftcached config evict none'
   const isAddition = listNamed(name) && !/^(all|none)$/.test(words)
   return isAddition
     ? `raftcached config ${name} --add ${words}`
