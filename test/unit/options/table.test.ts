@@ -136,3 +136,12 @@ test('a full list of quoted prefixes stays valid', () => {
     ),
   ).toEqual(prefixes)
 })
+
+test('a choice may have capital letters, and the address for metrics may lack its host', () => {
+  const variables = { RAFTCACHED_WHEN_FULL: 'EVICT', RAFTCACHED_METRICS_ADDRESS: ':9150' }
+  expect(parseServeOptions(variables)).toMatchObject({
+    whenFull: 'evict',
+    metricsAddress: { host: '0.0.0.0', port: 9150 },
+  })
+  expect(() => parseServeOptions({ RAFTCACHED_WHEN_FULL: 'EVIC' })).toThrow('Allowed choices')
+})

@@ -156,3 +156,9 @@ test('a new cluster evicts only if an option asks for that', () => {
     cacheMode: 'on',
   })
 })
+
+test('the advice for -M ends cache mode first, because that needs eviction', () => {
+  expect(describeOverridden(start({}, FLAGS), { evicts: false })).toContainEqual(
+    expect.stringContaining('raftcached config cache-mode off && raftcached config evict none'),
+  )
+})
