@@ -18,7 +18,7 @@ export const MISSING_OPTIONS: Readonly<Record<'serve' | 'addsrv', readonly Missi
   ],
   addsrv: [
     { names: ['listen', 'hip'], instead: 'use --cip' },
-    { names: ['cluster', 'join'], instead: 'use --lb' },
+    { names: ['cluster', 'peers', 'join'], instead: 'use --lb' },
     { names: ['extended'], instead: 'use --idle-timeout' },
     {
       names: [

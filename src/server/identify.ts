@@ -1,20 +1,13 @@
 /** Loads a server's identity from its data directory, and replaces it when necessary. */
 
-import type { Disk, Io } from '../io/io.ts'
+import type { Io } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
-import { ALL_KEYS } from '../protocol/cluster/eviction-settings.ts'
 import type { OwnAddress } from './discovery/token/own-address.ts'
-import { advertisedAddress } from './lifecycle/member-options.ts'
 import { type Arrival, checkLocation, UNSETTLED, writeFingerprint } from './log/fingerprint.ts'
 import { GROUP, groupDirectory } from './log/group-directory.ts'
-import { type Identity, loadIdentity, saveIdentity } from './log/identity.ts'
+import { type Identity, loadIdentity, RENEWED_PREFIX, saveIdentity } from './log/identity.ts'
 import { VoteCorruptError, VoteFile } from './log/vote-file.ts'
-import type { ServerOptions } from './options.ts'
-import { createCluster } from './replica/open.ts'
 import { corruptionError, isOnlyCopy } from './snapshots/only-copy.ts'
-
-/** Begins the name under which the data of a former server ID is kept. */
-const RENEWED_PREFIX = 'groups-before-'
 
 interface IdentifyOptions {
   readonly io: Io
@@ -57,27 +50,6 @@ export async function identify(
       `${error.message}: server ${identity.serverId} may have cast a vote that is now lost`,
     )
   }
-}
-
-/** Like `identify`, but a directory without a cluster gets the cluster of the token. */
-export async function identifyFounder(
-  options: ServerOptions,
-  clusterId: string,
-): ReturnType<typeof identify> {
-  const { io, logger, directory, startOptions: given = { evicts: true } } = options
-  const found = await identify(options)
-  if (found.identity.clusterId !== null) return found
-  const self = { id: found.identity.serverId, ...advertisedAddress(options) }
-  // Like memcached and a single server, the cluster evicts unless it is told not to.
-  const startOptions = { ...given, evict: given.evict ?? (given.evicts ? [ALL_KEYS] : undefined) }
-  const founder = { io, directory, self, clusterId, startOptions, isForming: true } as const
-  const identity = await createCluster(founder)
-  logger.info({}, `all peers are empty: founding cluster ${clusterId} as server ${self.id}`)
-  return { ...found, identity }
-}
-
-export async function hasRenewedData(disk: Disk, directory: string): Promise<boolean> {
-  return (await disk.list(directory)).some((name) => name.startsWith(RENEWED_PREFIX))
 }
 
 /** Gives the directory a new server ID. The old data is kept under another name. */

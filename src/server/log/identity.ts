@@ -121,3 +121,10 @@ export async function identityIn(disk: Disk, directory: string): Promise<Identit
   const bytes = await disk.readFile(`${directory}/identity`)
   return bytes && decodeIdentity(bytes)
 }
+
+/** Begins the name under which the data of a former server ID is kept. */
+export const RENEWED_PREFIX = 'groups-before-'
+
+export async function hasRenewedData(disk: Disk, directory: string): Promise<boolean> {
+  return (await disk.list(directory)).some((name) => name.startsWith(RENEWED_PREFIX))
+}

@@ -1,12 +1,12 @@
 /** The events that the page of a real server shows. */
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
-import { stopAfterTest } from '../../support/fixtures.ts'
+import { expect, onTestFinished, test } from 'vitest'
 import { runCli } from '../../support/run-cli.ts'
 import { TestStandalone } from '../../support/standalone.ts'
 
 test('a backup is one event on the page, and its steps stay in the audit trail', async () => {
-  const server = stopAfterTest(await TestStandalone.prepare())
+  const server = await TestStandalone.prepare()
+  onTestFinished(() => server.stop())
   await server.start()
   const eventsAt = async (path: string): Promise<string[]> => {
     const reply = await fetch(`http://127.0.0.1:${server.port + 1}${path}`)

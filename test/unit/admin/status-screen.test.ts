@@ -105,8 +105,8 @@ test('one server dead, one catching up, one removed; no metrics', () => {
       is 2; a standby does not count
     ! server 00000002, 10.0.0.1:7002, does not answer: silent 12 s
 
-    Next: Start 00000002 at 10.0.0.1:7002 again; if it is running, check the
-      network.
+    Next: Start 00000002 at 10.0.0.1:7002 again; if it is running, check the log and
+      the network.
 
     servers      no server may fail now
                  a majority is 2 (voters: 2, responding: 1)
