@@ -1,6 +1,6 @@
 /** A real server that is started without --auth-file in a cluster with users. */
 
-import { writeFileSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { withLogin } from '../../src/client/login.ts'
@@ -58,6 +58,8 @@ test('a single server warns of a forgotten --auth-file, until --allow-anonymous 
     for (const text of [stdout.replace(/\s+/g, ' '), server.log])
       expect(text).toContain(MISSING_LOGIN)
     expect(code).toBe(1)
+    // With this marker, the server would refuse clients once it has grown into a cluster.
+    expect(readdirSync(server.data)).not.toContain('login-required')
   }
   expect(await restart('--allow-anonymous')).toMatchObject({ code: 0 })
   expect(await restart()).toMatchObject({ code: 0 })

@@ -8,7 +8,7 @@
  *
  * A marker file records that the cluster requires a login. Without it, a restarted server that
  * reaches no peer would serve local reads from its own data. If no member has users any more, the
- * first server to decide keeps its marker, and warns.
+ * first server to decide replaces its marker by a second marker, which only causes a warning.
  */
 import type { Users } from '../../auth/users.ts'
 import type { Io, Timer } from '../../io/io.ts'
@@ -21,6 +21,7 @@ import type { Replica } from '../replica/replica.ts'
 import type { ShardRouter } from '../shards/shards.ts'
 
 const MARKER = 'login-required'
+const DROPPED_MARKER = 'login-dropped'
 const TICK_MS = 250
 /** How long to wait for members before deciding without them. */
 const ANSWER_TICKS = 4
@@ -57,7 +58,8 @@ export class Admission {
   /** The servers in `#heard` that were members at the last update. */
   #heardMembers: readonly ServerId[] = []
   #isServing: boolean
-  #isMarked: boolean
+  /** The markers that exist, or are being written. */
+  readonly #markers: Set<string>
   /** Whether the server belonged to a cluster without logins before this start. */
   readonly #wasAnonymous: boolean
   #membership: Membership | null = null
@@ -69,18 +71,21 @@ export class Admission {
   #hasLoggedRefusal = false
   #markerWrites: Promise<unknown> = Promise.resolve()
 
-  private constructor(options: Options, isMarked: boolean, hasCluster: boolean) {
+  private constructor(options: Options, markers: readonly string[], hasCluster: boolean) {
     this.#options = options
-    this.#isMarked = isMarked
-    this.#wasAnonymous = hasCluster && !isMarked
+    this.#markers = new Set(markers)
+    this.#wasAnonymous = hasCluster && !this.#isMarked
     this.#isServing = options.users !== undefined || options.allowAnonymous === true
-    if (this.#isServing) this.#setMarker(options.users !== undefined)
+    if (!this.#isServing) return
+    this.#setMarker(MARKER, options.users !== undefined)
+    this.#setMarker(DROPPED_MARKER, false)
   }
 
   /** @param hasCluster Whether the data directory belongs to a cluster already. */
   static async open(options: Options, hasCluster: boolean): Promise<Admission> {
     const names = await options.io.disk.list(options.directory)
-    return new Admission(options, names.includes(MARKER), hasCluster)
+    const markers = [MARKER, DROPPED_MARKER].filter((name) => names.includes(name))
+    return new Admission(options, markers, hasCluster)
   }
 
   /** Until this is true, reads and writes wait. */
@@ -89,7 +94,11 @@ export class Admission {
   }
 
   get isLoginMissing(): boolean {
-    return this.#isServing && this.#isMarked && !this.#options.users
+    return this.#isServing && this.#markers.has(DROPPED_MARKER)
+  }
+
+  get #isMarked(): boolean {
+    return this.#markers.has(MARKER)
   }
 
   get whyNotServing(): string {
@@ -146,7 +155,8 @@ export class Admission {
       (!this.#hasHeard('users') && this.#hasHeardEnough(this.#membership, unheard.length))
     if (!mayServe) return others.forEach(greet)
     this.#isServing = true
-    if (this.#hasHeard('anybody')) this.#setMarker(false)
+    if (this.#isMarked && !this.#hasHeard('anybody')) this.#setMarker(DROPPED_MARKER, true)
+    this.#setMarker(MARKER, false)
     if (this.isLoginMissing) this.#options.logger.warn({}, MISSING_LOGIN)
     if (this.#hasLoggedRefusal) {
       this.#options.logger.info({}, 'serving clients now: not all other members require a login')
@@ -178,7 +188,7 @@ export class Admission {
     if (++this.#ticks <= ANSWER_TICKS || this.whyRefused === null) return
     if (!this.#hasLoggedRefusal) this.#options.logger.error({}, REFUSED)
     this.#hasLoggedRefusal = true
-    this.#setMarker(true)
+    this.#setMarker(MARKER, true)
     if (raft.role !== 'leader' || this.#ticks % TRANSFER_TICKS !== 0) return
     // Load balancers send clients to the leader. But if all servers refuse clients, leadership must
     // not rotate: no leader would last long enough to remove a dead member.
@@ -204,14 +214,15 @@ export class Admission {
   }
 
   /** A full disk must not keep a server from starting, so a failure is only logged. */
-  #setMarker(isMarked: boolean): void {
-    if (isMarked === this.#isMarked) return
-    this.#isMarked = isMarked
+  #setMarker(name: string, isMarked: boolean): void {
+    if (isMarked === this.#markers.has(name)) return
+    if (isMarked) this.#markers.add(name)
+    else this.#markers.delete(name)
     const { io, logger, directory } = this.#options
-    const path = `${directory}/${MARKER}`
+    const path = `${directory}/${name}`
     this.#markerWrites = this.#markerWrites
       .then(async () => {
-        if (isMarked) await replaceFile(io.disk, directory, MARKER, [])
+        if (isMarked) await replaceFile(io.disk, directory, name, [])
         else await io.disk.remove(path)
       })
       .catch((error) => logger.warn({}, `${path} could not be updated: ${error.message}`))
