@@ -26,7 +26,7 @@ const PLANNED_RESTARTS =
 export const CLIENT_SETTINGS: readonly ClientSettings[] = [
   {
     software: 'Django',
-    place: 'the OPTIONS of PyMemcacheCache in settings.py',
+    place: 'the OPTIONS of PyMemcacheCache in settings.py, and raise any timeout there to 6',
     lines: ['"retry_timeout": 0,', '"retry_attempts": 1_000_000,'],
   },
   {
@@ -51,7 +51,7 @@ export const CLIENT_SETTINGS: readonly ClientSettings[] = [
   },
   {
     software: 'Symfony',
-    place: 'the DSN of framework.session',
+    place: 'the DSN of framework.session, with your own address',
     lines: ["handler_id: 'memcached://127.0.0.1:11211?poll_timeout=6000'"],
   },
   {

@@ -52,7 +52,7 @@ export function register(program: Command): void {
     addServiceOptions(program.command('backup [file]'), 'backup'),
     'take the backup from this server',
   )
-    .description('write a snapshot of all items in a running cluster to a file')
+    .description('write a snapshot of the durable items of a running cluster to a file')
     .option('--force', 'overwrite an existing file, or write to a named pipe or a device')
     .addOption(option('--to <dir>', 'write a file named after the cluster and the time here'))
     .addOption(

@@ -40,8 +40,8 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
---wait lets a rolling restart go on. With three or more servers, the others then serve while one
-is down. With fewer, a restart loses nothing, but the first or only server takes the service with it.
+After --wait, a rolling restart can continue. With three or more servers, the others serve while one
+is down. With fewer, no kept key is lost, but nothing is served while the first or only server is down.
 
 Columns of --verbose:
   behind    entries of the leader's log that the server is not known to have

@@ -118,8 +118,7 @@ function defineTests() {
     await machine.expectSessions('raftcached', [machine])
 
     const [moveContents = ''] = blocksOf('recover', 'If the directory is a mount point')
-    const stop = 'systemctl stop raftcached-serve.socket raftcached-serve'
-    await follow(machine, stop, `data=${data}`, moveContents, 'systemctl start raftcached-serve')
+    await follow(machine, moveContents, 'systemctl start raftcached-serve')
     await follow(machine, accept, 'raftcached status --check')
     expect(await machine.ask('stats')).toContain('STAT curr_items 0')
   })
