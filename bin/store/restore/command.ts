@@ -32,7 +32,8 @@ interface RestoreFlags extends FlagsOf<'restore'>, LiveFlags {
 const LIVE_ONLY = ['key', 'prefix', 'overwrite', 'dryRun', 'server', 'lb', 'lbip', 'lbport']
 const OFFLINE_ONLY = ['data', 'cip', 'cport', 'sip', 'sport', 'advertiseCip', 'advertiseSip']
 
-const START_SERVICE = 'Start the server with: sudo systemctl start raftcached-serve'
+const START_SERVICE = `A backup has no logins, so check that /etc/raftcached/serve.env is complete.
+Then start the server with: sudo systemctl start raftcached-serve`
 
 export function register(program: Command): void {
   const command = program

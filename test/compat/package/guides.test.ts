@@ -117,7 +117,7 @@ function defineTests() {
     await machine.run('raftcached status --check')
     await machine.expectSessions('raftcached', [machine])
 
-    const [moveContents = ''] = blocksOf('recover', 'If the directory is a mount point')
+    const [, moveContents = ''] = blocksOf('recover', 'One machine of three has lost its data')
     await follow(machine, moveContents, 'systemctl start raftcached-serve')
     await follow(machine, accept, 'raftcached status --check')
     expect(await machine.ask('stats')).toContain('STAT curr_items 0')
