@@ -95,14 +95,17 @@ function defineTests() {
   })
 }
 
-/** The pause lasts for 5.5 s from the page's first request, which is when a socket has unread bytes. */
+/**
+ * The pause lasts for 5.5 s from the page's first request, which is when a socket has unread bytes.
+ * An impatient client may have closed that socket by the time of the first look.
+ */
 async function outlastsPause(site: Site, application: Application): Promise<boolean> {
   const browser = site.newBrowser()
   await application.logIn(browser)
   expect(await application.isLoggedIn(browser)).toBe(true)
   await site.front.run('systemctl kill --signal STOP memcached')
   const resumed =
-    site.front.run(`until grep -qE ':2BCB \\S+ 01 \\S+:0*[1-9A-F]' /proc/net/tcp; do sleep 0.02; done
+    site.front.run(`until grep -qE ':2BCB \\S+ 0[18] \\S+:0*[1-9A-F]' /proc/net/tcp; do sleep 0.02; done
     sleep 5.5; systemctl kill --signal CONT memcached`)
   const isLoggedIn = await application.isLoggedIn(browser).catch(() => false)
   await resumed
