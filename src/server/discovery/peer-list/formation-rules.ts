@@ -64,8 +64,9 @@ export function judgeFormation(
 function whyNotEmpty(reply: PeerReply, round: PeerRound): string | null {
   const name = addressText(reply.name)
   if (reply.kind === 'silent') return `${name} ${reply.why}`
-  const twin = round.find((other) => other.kind === reply.kind && lifeOf(other) === lifeOf(reply))
-  if (twin && twin !== reply) return `${name} leads to the same server as ${addressText(twin.name)}`
+  const first = round.find((other) => other.kind === reply.kind && lifeOf(other) === lifeOf(reply))
+  if (first && first !== reply)
+    return `${name} leads to the same server as ${addressText(first.name)}`
   if (reply.kind === 'self') return null
   if (reply.state.peers?.join() !== round.map((each) => addressText(each.name)).join())
     return `${name} has other --peers`
