@@ -104,9 +104,10 @@ async function outlastsPause(site: Site, application: Application): Promise<bool
   await application.logIn(browser)
   expect(await application.isLoggedIn(browser)).toBe(true)
   await site.front.run('systemctl kill --signal STOP memcached')
-  const resumed =
-    site.front.run(`until grep -qE ':2BCB \\S+ 0[18] \\S+:0*[1-9A-F]' /proc/net/tcp; do sleep 0.02; done
-    sleep 5.5; systemctl kill --signal CONT memcached`)
+  const hasRequest = `grep -qE ':2BCB \\S+ 0[18] \\S+:0*[1-9A-F]' /proc/net/tcp /proc/net/tcp6`
+  const resumed = site.front.run(`trap 'systemctl kill --signal CONT memcached' EXIT
+    timeout 30 sh -c "until ${hasRequest}; do sleep 0.02; done"
+    sleep 5.5`)
   const isLoggedIn = await application.isLoggedIn(browser).catch(() => false)
   await resumed
   return isLoggedIn
