@@ -5,6 +5,7 @@ import { COMPILER_FLAGS } from './test/support/runner/compiler-flags.ts'
 import { NO_EMPTY_RUN } from './test/support/runner/no-empty-run.ts'
 import { NO_SKIPS } from './test/support/runner/no-skips.ts'
 import { ProgressReporter } from './test/support/runner/progress.ts'
+import { SlowFirstSequencer } from './test/support/runner/slow-first.ts'
 
 const ROOT = import.meta.dirname
 
@@ -60,6 +61,7 @@ export default defineConfig({
       ...(CI ? [NO_SKIPS] : []),
       ...(isSlowRun ? [new ProgressReporter(Number(PARTS ?? 1))] : []),
     ],
+    sequence: { sequencer: SlowFirstSequencer },
     projects: [
       {
         plugins: [BUILT],

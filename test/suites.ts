@@ -81,7 +81,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'compat/kubernetes/chart',
     'e2e/startup',
     'integration/start-watch',
-    'compat/package/takeover',
+    'compat/package/join',
     'integration/server/memcached/handover',
     'integration/server/snapshots/preload',
     'integration/io/connection-queues',
@@ -95,6 +95,12 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   ],
   simulator: ['simulation/planted-bugs', 'simulation/summary', 'simulation/plans'],
 }
+
+/** These start before the other files. */
+export const SMALL_BUT_SLOW: readonly string[] = [
+  'test/compat/package/join.test.ts',
+  'test/integration/server/power-cut.test.ts',
+]
 
 /**
  * Files and directories that measure time, depend on the timeouts of other programs, or take both

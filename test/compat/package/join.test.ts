@@ -1,4 +1,4 @@
-/** One invite, join and leave on machines with systemd and the .deb. */
+/** One takeover, restart, join, leave and undo on machines with systemd and the .deb. CI runs this. */
 import { describe, expect, test } from 'vitest'
 import { programOf } from '../../support/session-samples.ts'
 import { canBootWith } from './debian.ts'
@@ -7,7 +7,7 @@ import { useFleet } from './fleet.ts'
 describe.skipIf(!canBootWith('systemd-nspawn'))('two Debian machines', () => {
   const boot = useFleet()
 
-  test('share their sessions after a join, which outlast a leave', {
+  test('share their sessions after a join, which outlast a leave and an undo', {
     timeout: 600_000,
   }, async () => {
     const machines = await Promise.all([boot(), boot()])
@@ -28,5 +28,8 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('two Debian machines', () => {
     expect(await first.run('raftcached leave')).toContain('The cluster has 1 machine')
     expect(await first.run("systemctl list-units --no-legend 'raftcached-serve*'")).toBe('')
     await second.expectSessions('raftcached', machines)
+
+    await second.run('raftcached takeover --undo --yes')
+    await second.expectSessions('memcached', machines)
   })
 })

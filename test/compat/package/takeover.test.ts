@@ -1,6 +1,6 @@
 /**
  * The life of the .deb on a machine with systemd, at native speed. Each test continues from the state
- * that the previous one has left. CI runs one takeover and its undo.
+ * that the previous one has left.
  */
 import { describe, expect, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
