@@ -452,6 +452,12 @@ for (const [code, words] of [
       await operator.run(example, '--data', survivor.directory, ...operator.at)
       for (const server of cluster.servers) cluster.startServer(server)
       await cluster.ready()
+      if (code === 'noLeader') {
+        const warning = await operator.find('loginMissing', /has required a login/)
+        await cluster.killServer(survivor, 'SIGTERM')
+        cluster.startServer(survivor, quote(warning.text, /(?<=once with )\S+/))
+        await cluster.ready()
+      }
       await operator.awaitHealth()
       await expectSessions(survivor.cport)
     }),
