@@ -107,12 +107,14 @@ function defineTests() {
     const command = `raftcached join ${await first.invite()}`
     for (const section of ['Socket', 'Service']) {
       const directory = `/etc/systemd/system/raftcached-serve.${section.toLowerCase()}.d`
+      // The name sorts after the join's drop-in, so the start fails after memcached has stopped.
+      const dropIn = `${directory}/zzz-broken.conf`
       await second.run(
-        `mkdir -p ${directory}; printf '[${section}]\\nExecStartPre=false\\n' > ${directory}/broken.conf`,
+        `mkdir -p ${directory}; printf '[${section}]\\nExecStartPre=false\\n' > ${dropIn}`,
       )
       await expectFailure(second, command, 'memcached is back in service')
       await second.expectSessions('memcached', [second])
-      await second.run(`test ! -e ${TOKEN_FILE}; rm ${directory}/broken.conf`)
+      await second.run(`test ! -e ${TOKEN_FILE}; rm ${dropIn}`)
     }
     await second.run(command)
     await second.expectSessions('raftcached', machines)

@@ -237,7 +237,8 @@ function defineTests() {
   })
 
   test('a switch that fails puts memcached back, with the sessions', SLOW, async () => {
-    const dropIn = '/etc/systemd/system/raftcached-serve.socket.d/broken.conf'
+    // The name sorts after the takeover's drop-in, so the start fails after memcached has stopped.
+    const dropIn = '/etc/systemd/system/raftcached-serve.socket.d/zzz-broken.conf'
     await guest.run(`printf '[Socket]\\nExecStartPre=false\\n' > ${dropIn}`)
     const fromMs = await now()
     const { status, output } = await guest.try('raftcached takeover --yes --replace')
