@@ -155,10 +155,13 @@ longTest.each(Object.entries(SHAPES))(
       const untilMs = performance.now() + SETTLE_MS
       await world.service() // so that the page has refusals to judge
       let found: string[]
+      let isSettled: boolean
       do {
         await delay(1_200)
+        // The pages are read at the start of a comparison, which can take seconds.
+        isSettled = performance.now() >= untilMs
         found = await untruths(world, startMs)
-      } while (found.length > 0 && performance.now() < untilMs)
+      } while (found.length > 0 && !isSettled)
       complain(found)
     }
     expect(complaints, story.join(', ')).toEqual([])
