@@ -82,6 +82,8 @@ describe('bash', () => {
       'evict',
       'keep',
       'except',
+      'keep-id',
+      'except-suffix',
     ])
     expect(await offered('store', 'config', '--lb', 'h', ':', '1', 'r')).toEqual(['reads'])
     expect(await offered('store', 'config', 'reads', 'r')).toEqual([])
