@@ -117,7 +117,8 @@ test('a recovery follows the loss of two disks during two shutdowns', async () =
 test('a server that returns from a short cut by a snapshot may fail requests', async () => {
   const script = async (site: Site) => {
     site.visitors.resume()
-    for (let left = 2; left > 0; left--) await cutBriefly(site)
+    // The cuts and the requests are drawn, and only some combinations meet the limit.
+    for (let left = 10; left > 0; left--) await cutBriefly(site)
     site.visitors.pause()
   }
   expect(await run(3, script, { segmentBytes: 1_000 })).toContain('read skipped by a snapshot')
