@@ -56,7 +56,8 @@ test('a cluster accepts forms only once no member runs fa9f6ed', async () => {
   for (const server of cluster.servers) {
     const add = () =>
       cluster.runAt({ ...server, place: LOOPBACK }, 'config', 'keep-id', '--add', '{hex:64}')
-    await expect(add()).rejects.toThrow(/upgrade/)
+    // An old leader does not know the setting, whereas a new leader knows of the old members.
+    await expect(add()).rejects.toThrow(/too old for keep-id|servers of an older version/)
     server.place = LOOPBACK
     await cluster.restartServer(server)
     await cluster.ready()
