@@ -1,5 +1,4 @@
 /** Deletes the service's data, sets it aside, and brings it back. */
-import type { Io } from '../io/io.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import {
   INTERRUPTED_PREFIX,
@@ -33,24 +32,29 @@ export async function discardData(host: ServiceHost, say: (line: string) => void
     for (const name of names) await host.remove(`${DATA_DIRECTORY}/${name}`)
     return
   }
-  const aside = `${DATA_DIRECTORY}/${INTERRUPTED_PREFIX}${timeInName(host.io)}`
+  const aside = `${DATA_DIRECTORY}/${await unusedName(host, INTERRUPTED_PREFIX)}`
   await host.makeDirectory(aside, 0o700)
   for (const name of names) await host.rename(`${DATA_DIRECTORY}/${name}`, `${aside}/${name}`)
   await updateJournal(host, { lossFromMs: undefined })
   say(`The outdated data of the interrupted takeover is in ${aside}, and can be deleted.`)
 }
 
-function timeInName({ clock }: Io): string {
-  return new Date(clock.wallMs()).toISOString().replace(/[-:]|\.\d+/g, '')
+/** The time alone may name an existing subdirectory, after a quick rerun or if the clock was set back. */
+async function unusedName(host: ServiceHost, prefix: string): Promise<string> {
+  const base = prefix + new Date(host.io.clock.wallMs()).toISOString().replace(/[-:]|\.\d+/g, '')
+  const names = await host.list(DATA_DIRECTORY)
+  let name = base
+  for (let count = 2; names.includes(name); count++) name = `${base}-${count}`
+  return name
 }
 
 /** The server moves the data itself, because socket activation may start it at any moment. */
 export async function markDataAside(
-  { host, io, operator }: ProcedureRun,
+  { host, operator }: ProcedureRun,
   { superseded }: DataState,
 ): Promise<void> {
   const name =
-    (await host.readFile(SET_ASIDE_FILE))?.toString() ?? `${SET_ASIDE_PREFIX}${timeInName(io)}`
+    (await host.readFile(SET_ASIDE_FILE))?.toString() ?? (await unusedName(host, SET_ASIDE_PREFIX))
   await updateJournal(host, { setAside: name })
   await host.writeFile(SET_ASIDE_FILE, name, WORLD_READABLE)
   const worth = superseded
