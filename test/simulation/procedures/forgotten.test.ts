@@ -21,7 +21,7 @@ test('a rerun that fails leaves the working server alone', async () => {
 })
 
 test('a rerun keeps the data of a takeover that has reached its switch', async () => {
-  const { trial } = await interrupted('reboot', /^stop memcached/)
+  const { trial } = await interrupted('reboot', /^start raftcached-serve\.socket/)
   expect((await trial.attempt({})).output).toContain('/interrupted-takeover-')
   await trial.finish()
 })
