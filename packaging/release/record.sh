@@ -7,6 +7,8 @@ if [ -z "${IS_ISOLATED-}" ]; then
   # A token names its ports, and commands look in /run for the machine's service.
   IS_ISOLATED=1 exec unshare --map-root-user --net --mount bash "$0" "$@"
 fi
+# The settings of the caller must not enter the fixtures.
+unset "${!RAFTCACHED_@}"
 ip link set lo up
 mount -t tmpfs tmpfs /run
 mkdir -p "$1"
