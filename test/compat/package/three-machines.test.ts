@@ -248,6 +248,10 @@ function defineTests() {
     rmSync(join(web1.root, 'var/lib/raftcached-serve'), { recursive: true })
     await web1.start()
     visitors.open(web1)
+    const warning = await eventually('the warning', async () =>
+      (await statusOf(web1)).problems.find(({ code }) => code === 'startedEmpty'),
+    )
+    await web1.run(warning.text.replace(/.* end this warning with sudo /, ''))
     await awaitVoters(web1, 3)
     await expectSessions()
   })
