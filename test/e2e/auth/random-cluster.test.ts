@@ -61,11 +61,12 @@ function randomPipeline(isHttp: boolean) {
 /** A resumed leader accepts writes until it hears of the new term. */
 const STEP_DOWN_MS = 1_000
 const UNCONFIRMED = 'outcome unknown: leadership changed before it was confirmed'
+const STOPPING = 'not stored: this server is stopping'
 
-/** Whether the replies are right up to an unconfirmed write. Later reads may have either value. */
-function isRightUntilUnconfirmed(got: string, replies: string): boolean {
-  const at = got.search(`(SERVER_ERROR |504\\{"error":"unknown","message":")${UNCONFIRMED}`)
-  const acknowledgement = got.startsWith('504', at) ? '204' : 'STORED'
+/** Whether the replies are right up to a write that fails with this message. Later reads may have either value. */
+function isRightUntil(message: string, got: string, replies: string): boolean {
+  const at = got.search(`(SERVER_ERROR |50[34]\\{"error":"\\w+","message":")${message}`)
+  const acknowledgement = got.startsWith('SERVER_ERROR', at) ? 'STORED' : '204'
   return at >= 0 && replies.startsWith(got.slice(0, at) + acknowledgement)
 }
 
@@ -120,10 +121,12 @@ longTest.each(['--tls-optional', '--tls-ca'])(
           // A leader that was stopped may refuse the writes that it had not replicated.
           if (error?.[0].includes('not stored: another leader took over')) continue
           // If a snapshot replaces its log instead, that leader cannot learn the outcome of those writes.
-          if (startMs < place.pausedUntilMs && isRightUntilUnconfirmed(got, replies)) {
+          if (startMs < place.pausedUntilMs && isRightUntil(UNCONFIRMED, got, replies)) {
             unconfirmed.push({ cport: place.server.cport, startMs })
             continue
           }
+          // A server that stops waits 1 s for its clients, and then refuses the writes that are still open.
+          if (startMs < place.downUntilMs && isRightUntil(STOPPING, got, replies)) continue
           // A snapshot or a migration can pass a pipelined read. The replies before it must be right.
           const skippedAt = got.indexOf(`SERVER_ERROR ${WHY_SKIPPED}`)
           if (skippedAt > 0 && replies.startsWith(`${got.slice(0, skippedAt)}VALUE `)) continue
