@@ -1,5 +1,6 @@
 /** Data that is set aside never meets the data of an earlier attempt. */
 import { expect, test } from 'vitest'
+import type { ServiceHost } from '../../../src/io/service-host.ts'
 import { discardData, markDataAside, SET_ASIDE_FILE } from '../../../src/procedures/data.ts'
 import { DATA_DIRECTORY, JOURNAL_FILE } from '../../../src/procedures/names.ts'
 
@@ -13,12 +14,12 @@ function hostWith(...names: string[]) {
   const host = {
     io: { clock: { wallMs: () => 0 } },
     list: async () => names,
-    readFile: async (path) => files.get(path) ?? null,
-    writeFile: async (path, text) => void files.set(path, text),
+    readFile: async (path: string) => files.get(path) ?? null,
+    writeFile: async (path: string, text: string) => void files.set(path, text),
     makeDirectory: async () => {},
-    rename: async (_, to) => void moves.push(to),
+    rename: async (_: string, to: string) => void moves.push(to),
   }
-  return { host, files, moves }
+  return { host: host as unknown as ServiceHost, files, moves }
 }
 
 test('three takeovers in the same second use three subdirectories', async () => {
@@ -30,6 +31,7 @@ test('three takeovers in the same second use three subdirectories', async () => 
 
 test('two joins in the same second use two subdirectories', async () => {
   const { host, files } = hostWith('groups', `before-join-${TIME}`)
-  await markDataAside({ host, io: host.io, operator: { say() {} } }, { superseded: null })
+  const run = { host, io: host.io, operator: { say() {} } }
+  await markDataAside(run as never, { superseded: null } as never)
   expect(files.get(SET_ASIDE_FILE)).toBe(`before-join-${TIME}-2`)
 })
