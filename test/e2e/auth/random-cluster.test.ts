@@ -65,7 +65,8 @@ const STOPPING = 'not stored: this server is stopping'
 
 /** Whether the replies are right up to a write that fails with this message. Later reads may have either value. */
 function isRightUntil(message: string, got: string, replies: string): boolean {
-  const at = got.search(`(SERVER_ERROR |50[34]\\{"error":"\\w+","message":")${message}`)
+  const [status, error] = message === STOPPING ? [503, 'notStored'] : [504, 'unknown']
+  const at = got.search(`(SERVER_ERROR |${status}\\{"error":"${error}","message":")${message}`)
   const acknowledgement = got.startsWith('SERVER_ERROR', at) ? 'STORED' : '204'
   return at >= 0 && replies.startsWith(got.slice(0, at) + acknowledgement)
 }
