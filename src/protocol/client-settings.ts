@@ -14,7 +14,8 @@ export interface ClientSettings {
 }
 
 const PHP_OPTIONS = '[\\Memcached::OPT_POLL_TIMEOUT => 6000]'
-const PYLIBMC_BEHAVIORS = '{"_poll_timeout": 6000, "retry_timeout": 0}'
+/** With a `retry_timeout` of 0, libmemcached skips a failed server until the next whole second. */
+const PYLIBMC_BEHAVIORS = '{"_poll_timeout": 6000, "retry_timeout": -1}'
 const NODE_OPTIONS = ['idle: 6_000,', 'retry: 1,', 'failures: 1_000_000,']
 
 /** The seconds for which other software waits for a reply. */

@@ -61,7 +61,7 @@ const PROGRAMS = {
 
 const PYLIBMC_NEEDS = [
   [/"_poll_timeout": \d+,/, pause],
-  [/"retry_timeout": \d+/, closedPort],
+  [/"retry_timeout": -?\d+/, closedPort],
 ] as const
 const NODE_NEEDS = [
   [/idle: \w+,/, pause],
