@@ -42,13 +42,16 @@ export class KeyLine {
   }
 }
 
-/** Whether the bytes hold at least one space-separated key, and no key that is too long. */
+/**
+ * Whether the bytes hold at least one space-separated key, and no key that is too long.
+ * Many lines of megabytes can arrive in one turn of the event loop, and a loop over every byte would
+ * stall a leader until it is deposed. So each step skips to the last space within a key's length.
+ */
 export function isKeyLine(bytes: Buffer): boolean {
-  let longest = 0
-  let length = 0
-  for (let at = 0; at < bytes.length; at++) {
-    length = bytes[at] === SPACE ? 0 : length + 1
-    if (length > longest) longest = length
+  for (let start = 0; bytes.length - start > KEY_BYTES_MAX; ) {
+    const space = bytes.lastIndexOf(SPACE, start + KEY_BYTES_MAX)
+    if (space < start) return false
+    start = space + 1
   }
-  return longest > 0 && longest <= KEY_BYTES_MAX
+  return bytes.some((byte) => byte !== SPACE)
 }
