@@ -11,7 +11,7 @@ import { flush, keysOf, missingItems, storeItems, withClient } from '../../suppo
 import { placeOf } from '../../support/other-build.ts'
 import { TestTokenCluster, tokenOf } from '../../support/token-cluster.ts'
 import { buildRelease } from './build.ts'
-import { HistoryWithErrors } from './history-with-errors.ts'
+import { HistoryWithErrors, markFirstStaleItems } from './history-with-errors.ts'
 
 const TEST_MS = 180_000
 const READY_MS = 60_000
@@ -146,6 +146,7 @@ test(
     await cluster.form(READY_MS)
     await cluster.runAt(last, 'config', 'reads', 'lease')
 
+    await markFirstStaleItems((await cluster.leader()).cport)
     const history = new HistoryWithErrors()
     const clients = new Clients(cluster.servers, history)
     const installWhileMixed = async (machine: ServerProcess, build: Place) => {

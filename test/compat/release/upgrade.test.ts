@@ -23,7 +23,7 @@ import { runCli } from '../../support/run-cli.ts'
 import { TextClient } from '../../support/text-client.ts'
 import { buildRelease } from './build.ts'
 import { run } from './files.ts'
-import { HistoryWithErrors } from './history-with-errors.ts'
+import { HistoryWithErrors, markFirstStaleItems } from './history-with-errors.ts'
 
 const READY_MS = 60_000
 /** Clients at work, and every process there. */
@@ -91,6 +91,7 @@ test.each(UPGRADES)(
   'release %s with %i shard(s) upgrades %s a cluster key, under load, and loses nothing',
   async (commit, shards, how) => {
     const { command } = await launchRelease(commit, shards, '--segment-bytes', `${SEGMENT_BYTES}`)
+    await markFirstStaleItems((await cluster.leader()).cport)
     const history = new HistoryWithErrors()
     const clients = new Clients([...cluster.servers], history)
 
