@@ -112,6 +112,8 @@ export interface LogStoreOptions {
   readonly scanBuffer?: (length: number) => Buffer
   /** Is awaited before the scan gets each chunk. */
   readonly afterScanRead?: (() => Promise<void>) | undefined
+  /** See `ReadableFile.afterRecord`. */
+  readonly afterScanRecord?: ReadableFile['afterRecord']
   /** Called during open for each entry found. A later entry may supersede it. */
   readonly onScanned?: (entry: LogEntry) => void
   /** Called during open: entries up to this index can no longer be superseded. */
@@ -854,6 +856,7 @@ export class LogStore {
         return bytes
       },
       size: () => file.size(),
+      afterRecord: this.#options.afterScanRecord,
     })
     return {
       forScan: (scan) => opened((file) => scan(scanned(file))),

@@ -28,6 +28,8 @@ import {
 export interface ReadableFile extends Pick<DiskFile, 'read' | 'size'> {
   /** Provides a faster handle for one `scanSegment`. Its reads may reuse their memory. */
   forScan?<T>(scan: (file: ReadableFile) => Promise<T>): Promise<T>
+  /** Called after each record of a scan, which waits if the result is a promise. */
+  readonly afterRecord?: (() => Promise<void> | undefined) | undefined
 }
 
 const FORMAT = 2
@@ -128,6 +130,8 @@ export async function scanSegment(
           visitor.onSeal(record.seal)
         } else if (!visitor.onEntry(record.entry, position)) return position
         position = chunkStart + record.end
+        const pause = file.afterRecord?.()
+        if (pause) await pause
       }
     }
     return position

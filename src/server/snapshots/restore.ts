@@ -9,7 +9,7 @@
  * be replicated from other servers, and the log records the last of them as its repair target.
  */
 
-import type { Disk, Io } from '../../io/io.ts'
+import { type Disk, type Io, pollNetwork } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { MIB } from '../../protocol/bytes.ts'
@@ -50,6 +50,8 @@ export const KEYSTORE = 'keystore'
 const REPLAY_BYTES = 4 * MIB
 const GARBAGE_BYTES_MAX = 8 * MIB
 const PROGRESS_MS = 1_000
+/** How long a scan of the log may keep a member's clients waiting. */
+const STEP_MS_MAX = 50
 
 /** A member that changes its identity opens another replica with the same options. */
 const taken = new WeakSet<LoadedKeystore>()
@@ -159,6 +161,27 @@ function returnMemory(items: ItemStore, io: Io): void {
   if (items.hasNewLarge) while (items.shrink(io.clock.monotonicMs()));
 }
 
+/**
+ * A chunk of the log can hold 30,000 small commands. On a busy machine those take so long that the
+ * target of a relay stops serving this member, so a scan also pauses within a chunk.
+ */
+function scanPausesOf({
+  io,
+  yieldToClients,
+}: RestoreOptions): Pick<LogStoreOptions, 'afterScanRead' | 'afterScanRecord'> {
+  if (!yieldToClients) return {}
+  let dueMs = 0
+  const pause = async (): Promise<void> => {
+    await yieldToClients()
+    dueMs = io.clock.monotonicMs() + STEP_MS_MAX
+  }
+  return {
+    afterScanRead: pause,
+    afterScanRecord: () =>
+      io.clock.monotonicMs() < dueMs ? undefined : pollNetwork(io.timers).then(pause),
+  }
+}
+
 async function restoreInto(target: Target, options: RestoreOptions): Promise<Restored> {
   const { io, directory, group, clusterId, segmentBytes, readOnly = false } = options
   const at = groupDirectory(directory, group, clusterId)
@@ -192,7 +215,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
       }
       await removeUnfinished(io.disk, at)
     },
-    afterScanRead: options.yieldToClients,
+    ...scanPausesOf(options),
     scanBuffer: (length) => replay.nextBuffer(length),
     onScanned: (entry) => {
       replay.add(entry)
