@@ -14,16 +14,20 @@ const store = new Store({
 })
 const [get, set] = [store.get, store.set].map((method) => promisify(method.bind(store)))
 const result = { errors: [], sessions: 0 }
+const report = (error) => result.errors.push(`${(Date.now() / 1000).toFixed(3)} ${name}: ${error}`)
+// The library's calls return a SERVER_ERROR as a successful set, or as a miss.
+store.client.on('issue', ({ messages }) => report(messages.at(-1)))
 
 process.stdin.resume()
 process.stdout.write('ready\n')
 try {
   while (!process.stdin.readableEnded) {
     await set(`${name}express${result.sessions++}`, { cookie: { maxAge: 3_600_000 } })
-    if (!(await get(`${name}express${(result.sessions - 1) >> 1}`))) throw new Error('a miss')
+    const older = `${name}express${(result.sessions - 1) >> 1}`
+    if (!(await get(older))) throw new Error(`a miss of ${older}, after ${result.sessions} sets`)
     await sleep(10)
   }
 } catch (error) {
-  result.errors.push(String(error))
+  report(error)
 }
 process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit())
