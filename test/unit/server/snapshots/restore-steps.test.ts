@@ -37,7 +37,10 @@ test('clients get a turn within a chunk whose entries are slow to apply', async 
     turnMs = nowMs
   }
   const apply = StateMachine.prototype.apply
-  const spy = vi.spyOn(StateMachine.prototype, 'apply').mockImplementation(function (...args) {
+  const spy = vi.spyOn(StateMachine.prototype, 'apply').mockImplementation(function (
+    this: StateMachine,
+    ...args
+  ) {
     nowMs += ENTRY_MS
     return apply.apply(this, args)
   })
