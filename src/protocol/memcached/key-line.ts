@@ -53,5 +53,11 @@ export function isKeyLine(bytes: Buffer): boolean {
     if (space < start) return false
     start = space + 1
   }
-  return bytes.some((byte) => byte !== SPACE)
+  return !isBlank(bytes)
+}
+
+/** Compares each byte with its successor in one native call, because a line can be all spaces. */
+function isBlank(bytes: Buffer): boolean {
+  if (bytes.length === 0) return true
+  return bytes[0] === SPACE && bytes.subarray(1).equals(bytes.subarray(0, -1))
 }
