@@ -123,6 +123,7 @@ export async function scanSegment(
       if (next.kind === 'short' && bytes.length >= wanted) {
         wanted = Math.max(SCAN_CHUNK_BYTES, next.length + HEADER_BYTES_MAX)
         reading = file.read(chunkStart + end, wanted)
+        reading.catch(() => {}) // a failure during a pause is thrown by the next iteration
       }
       for (const record of records) {
         if (record.kind === 'seal') {

@@ -22,17 +22,24 @@ export class Replay {
     this.#entries.push(entry)
   }
 
-  applyTo(commitIndex: number): void {
+  /**
+   * @param shouldStop Is asked after each entry.
+   * @returns false if `shouldStop` has ended the work, which another call continues.
+   */
+  applyTo(commitIndex: number, shouldStop?: () => boolean): boolean {
     let count = 0
+    let isStopped = false
     for (const entry of this.#entries) {
-      if (entry.index > commitIndex) break
+      if (isStopped || entry.index > commitIndex) break
       count++
       if (entry.index !== this.#machine.appliedIndex + 1) continue
       this.#machine.apply(entry)
       this.#onApplied?.(entry)
       this.grownBytes += entry.bytes
+      isStopped = shouldStop?.() ?? false
     }
     this.#entries.splice(0, count)
+    return !isStopped
   }
 
   /**

@@ -9,7 +9,7 @@
  * be replicated from other servers, and the log records the last of them as its repair target.
  */
 
-import { type Disk, type Io, pollNetwork } from '../../io/io.ts'
+import type { Disk, Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { MIB } from '../../protocol/bytes.ts'
@@ -39,6 +39,7 @@ import { NO_ENTRY } from '../raft/term-runs.ts'
 import type { Config } from '../raft/types.ts'
 import { corruptionError, isOnlyCopy, removeBlockSums } from './only-copy.ts'
 import { Replay } from './replay.ts'
+import { ReplaySteps } from './replay-steps.ts'
 import { Shedder, type SheddingRules, Survey } from './shedding.ts'
 
 /** A complete snapshot that has not yet replaced the keystore file. */
@@ -50,8 +51,6 @@ export const KEYSTORE = 'keystore'
 const REPLAY_BYTES = 4 * MIB
 const GARBAGE_BYTES_MAX = 8 * MIB
 const PROGRESS_MS = 1_000
-/** How long a scan of the log may keep a member's clients waiting. */
-const STEP_MS_MAX = 50
 
 /** A member that changes its identity opens another replica with the same options. */
 const taken = new WeakSet<LoadedKeystore>()
@@ -161,27 +160,6 @@ function returnMemory(items: ItemStore, io: Io): void {
   if (items.hasNewLarge) while (items.shrink(io.clock.monotonicMs()));
 }
 
-/**
- * A chunk of the log can hold 30,000 small commands. On a busy machine those take so long that the
- * target of a relay stops serving this member, so a scan also pauses within a chunk.
- */
-function scanPausesOf({
-  io,
-  yieldToClients,
-}: RestoreOptions): Pick<LogStoreOptions, 'afterScanRead' | 'afterScanRecord'> {
-  if (!yieldToClients) return {}
-  let dueMs = 0
-  const pause = async (): Promise<void> => {
-    await yieldToClients()
-    dueMs = io.clock.monotonicMs() + STEP_MS_MAX
-  }
-  return {
-    afterScanRead: pause,
-    afterScanRecord: () =>
-      io.clock.monotonicMs() < dueMs ? undefined : pollNetwork(io.timers).then(pause),
-  }
-}
-
 async function restoreInto(target: Target, options: RestoreOptions): Promise<Restored> {
   const { io, directory, group, clusterId, segmentBytes, readOnly = false } = options
   const at = groupDirectory(directory, group, clusterId)
@@ -194,6 +172,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
     isSnapshot,
   } = await load(options, at, target, progress)
   const replay = new Replay(machine, target.onLoaded)
+  const steps = new ReplaySteps(replay, io, options.yieldToClients)
   let scannedBytes = 0
   const logOptions: LogStoreOptions = {
     disk: io.disk,
@@ -215,7 +194,8 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
       }
       await removeUnfinished(io.disk, at)
     },
-    ...scanPausesOf(options),
+    afterScanRead: steps.afterRead,
+    afterScanRecord: steps.finish,
     scanBuffer: (length) => replay.nextBuffer(length),
     onScanned: (entry) => {
       replay.add(entry)
@@ -223,7 +203,7 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
       progress.log(() => `loading the recent writes${amountRead(scannedBytes)}`)
     },
     // Apply committed entries during the scan, to avoid reading them twice.
-    onCommitted: (index) => replay.applyTo(index),
+    onCommitted: (index) => steps.applyTo(index),
     ...(segmentBytes ? { segmentBytes } : {}),
   }
   const { log: store, summary } = await LogStore.open(logOptions).catch((error) => {
@@ -243,7 +223,8 @@ async function restoreInto(target: Target, options: RestoreOptions): Promise<Res
     const entries = await store.read(first, summary.commitIndex, REPLAY_BYTES)
     if (entries.length === 0) throw new Error(`entry ${first} is missing from the log`)
     for (const entry of entries) replay.add(entry)
-    replay.applyTo(summary.commitIndex)
+    steps.applyTo(summary.commitIndex)
+    await steps.finish()
     progress.log(
       () => `loading the recent writes, ${summary.commitIndex - machine.appliedIndex} to go`,
     )
