@@ -330,6 +330,10 @@ export class Arena implements Viewed {
     return this.#view
   }
 
+  isDraining(segment: ArenaSegment): boolean {
+    return this.#slabs.isDraining(segment.words)
+  }
+
   onUnpinned(memory: ArenaSegment | Large): void {
     this.#bytesUntilSearch = 0
     if ('key' in memory) this.#drop(memory)
@@ -375,9 +379,7 @@ export class Arena implements Viewed {
 
   /** Chooses a segment to move out of the draining slab. @returns false if the view prevents that. */
   #drainSegment(): boolean {
-    const id = this.#segments.findIndex((each) => {
-      return each?.pinnedBytes === 0 && this.#slabs.isDraining(each.words)
-    })
+    const id = this.#segments.findIndex((each) => each?.pinnedBytes === 0 && this.isDraining(each))
     if (id === this.#activeId) this.#seal()
     if (this.#segments[id]) this.#victim = { id, offset: 0 }
     return id !== -1 || !this.#slabs.isWaitingForOwner

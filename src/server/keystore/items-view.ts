@@ -2,8 +2,8 @@
  * A point-in-time view of all items, which is read once, to write a snapshot.
  *
  * The view pins the memory that it has not read yet, so items that are replaced or removed meanwhile
- * are retained. It reads the arena segment by segment, beginning with those that retain the most, and
- * unpins each as soon as it has been read.
+ * are retained. It reads the arena segment by segment, and unpins each as soon as it has been read.
+ * The segments of a slab that is being drained come first, and then those that retain the most.
  */
 import { FoundItem } from './item.ts'
 import {
@@ -18,6 +18,8 @@ import {
 
 /** The arena that is viewed. */
 export interface Viewed {
+  /** Whether the arena can return no memory until this segment is unpinned. */
+  isDraining(segment: ArenaSegment): boolean
   /** Called when the view needs this memory no longer. */
   onUnpinned(memory: ArenaSegment | Large): void
   onClosed(): void
@@ -121,6 +123,7 @@ export class ItemsView implements Iterable<FoundItem> {
     }
     let best: ArenaSegment | undefined
     for (const segment of this.#segments) {
+      if (this.#arena.isDraining(segment)) return segment
       if (!best || segment.retainedBytes > best.retainedBytes) best = segment
     }
     if (best) return best

@@ -432,6 +432,25 @@ describe('memory', () => {
     expect(store.heldBytes).toBeLessThan(1.2 * full)
   })
 
+  test('that large values need is returned long before a view has been read', () => {
+    const store = new ItemStore()
+    fill(store, 4_000, Buffer.alloc(50_000))
+    // Every slab keeps some items. The last slabs keep the fewest, so they are drained first.
+    const isKept = (at: number) => at % 670 < (at < 2_000 ? 340 : 80)
+    for (let at = 0; at < 4_000; at++) if (!isKept(at)) store.delete(`k${at}`)
+    const full = store.heldBytes
+    const view = store.view()
+    let [readCount, halfwayBytes] = [0, 0]
+    for (const _ of view) {
+      store.set('large', item(LARGE))
+      while (store.shrink(0));
+      if (++readCount === Math.floor(view.count / 2)) halfwayBytes = store.heldBytes
+    }
+    view.close()
+    expect(readCount).toBe(view.count)
+    expect(halfwayBytes).toBeLessThan(full - 48 * MIB)
+  })
+
   test('that is unused only briefly is kept', () => {
     const store = new ItemStore()
     fill(store, 1_000, Buffer.alloc(60_000))
