@@ -115,6 +115,7 @@ export const ALONE: readonly string[] = [
   'test/e2e/restarts.test.ts',
   'test/e2e/serve.test.ts',
   'test/e2e/token-cluster.test.ts',
+  'test/compat/clients/cache-mode.test.ts',
   'test/compat/clients/maintenance.test.ts',
   'test/compat/clients/settings.test.ts',
   'test/compat/examples/rollouts.test.ts',
