@@ -450,14 +450,10 @@ for (const [code, words] of [
       await cluster.killServer(survivor, 'SIGTERM')
       const example = quote(help, /raftcached recover --data .*/).replace(/ --data \S+/, '')
       await operator.run(example, '--data', survivor.directory, ...operator.at)
-      for (const server of cluster.servers) cluster.startServer(server)
+      // The survivor gives up its users again.
+      cluster.startServer(survivor, ...(code === 'noLeader' ? ['--allow-anonymous'] : []))
+      for (const server of lost) cluster.startServer(server)
       await cluster.ready()
-      if (code === 'noLeader') {
-        const warning = await operator.find('loginMissing', /has required a login/)
-        await cluster.killServer(survivor, 'SIGTERM')
-        cluster.startServer(survivor, quote(warning.text, /(?<=once with )\S+/))
-        await cluster.ready()
-      }
       await operator.awaitHealth()
       await expectSessions(survivor.cport)
     }),
