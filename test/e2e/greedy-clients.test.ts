@@ -59,6 +59,7 @@ test.each(KINDS)(
   { timeout: 60_000 },
   async (kind, count) => {
     const before = { bytes: rssOf(leader), ...(await cluster.status()) }
+    const logStart = cluster.log.length
     const client = await TextClient.open(leader.cport)
     let endMs = Number.POSITIVE_INFINITY
     const script = join(import.meta.dirname, '../support/greedy-clients.mjs')
@@ -74,7 +75,7 @@ test.each(KINDS)(
       await delay(10)
     }
     expect(mostBytes - before.bytes).toBeLessThan(CLIENT_MEMORY + MORE_BYTES)
-    expect((await cluster.status()).leader).toBe(before.leader)
+    expect((await cluster.status()).leader, cluster.log.slice(logStart)).toBe(before.leader)
     client.close()
   },
 )

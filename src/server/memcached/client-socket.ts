@@ -283,8 +283,13 @@ export abstract class ClientSocket implements StreamHandler {
     this.isAbandoned = true
     this.stream = nullStream(this.stream)
     this.replies.redirect(this.stream)
+    // The queue limits the work per iteration, because all connections of a client close at once.
+    this.shared.flushes.add({
+      flush: () => {
+        if (!this.replies.isClosed) this.onDrain()
+      },
+    })
     this.onEnd()
-    this.onDrain()
   }
 
   /** Whether the request is pointless, because it changes nothing and its client is gone. */

@@ -28,7 +28,7 @@ export class Shared {
     receivedBytes = 0,
   ) {
     this.#timers = io.timers
-    this.flushes = new FlushQueue(io.timers)
+    this.flushes = new FlushQueue(io)
     this.requests = new MemoryPool(memoryBytes / 2, io)
     this.received = new MemoryPool(receivedBytes, io)
     this.replies = new MemoryPool(memoryBytes / 2, io)

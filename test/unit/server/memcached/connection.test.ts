@@ -122,6 +122,19 @@ describe('a single get', () => {
   })
 })
 
+test('the requests that a disconnected client leaves take effect, in a later iteration', () => {
+  const client = leasedWith(`set k 0 0 600000\r\n${'v'.repeat(600_000)}\r\n`)
+  client.isReading = false
+  client.say('get k\r\n')
+  client.say('get k\r\n')
+  client.receive('delete k\r\n')
+  expect(client.isPaused).toBe(true)
+  client.connection.onClose()
+  expect(client.store.writes).toEqual([])
+  client.settle()
+  expect(client.store.log.at(-1)).toBe('delete k\r\n')
+})
+
 test('reads that come together are confirmed together', () => {
   const client = clientWith('set k 0 0 1\r\nv\r\n')
   client.receive('get k\r\nget j\r\nmg k v\r\n')
