@@ -1,5 +1,6 @@
 /** Runs a release's `try.sh`. Its token names the default ports, so it gets a network of its own. */
 import { delimiter, dirname } from 'node:path'
+import { onTestFailed } from 'vitest'
 import { testDirectory } from '../../support/directories.ts'
 import { NAMESPACES } from '../../support/docs/transcripts.ts'
 import { ROOT, releaseFile, run } from './files.ts'
@@ -7,10 +8,14 @@ import { ROOT, releaseFile, run } from './files.ts'
 export const TRY_MS = 180_000
 /**
  * Commands look in /run for the host's service, so that is hidden. The script splits commands at
- * spaces, which the project's path may contain.
+ * spaces, which the project's path may contain. It ends by removing its directory, so `rm` first
+ * prints the servers' logs.
  */
 const SCRIPT = `
   ip link set lo up && mount -t tmpfs tmpfs /run && ln -s "$ROOT" checkout || exit
+  exec 9>&2
+  rm() { tail -n 40 ./*.log >&9 2>/dev/null; command rm "$@"; }
+  export -f rm
   bash "$1" checkout 2>&1 || echo failed`
 
 /**
@@ -21,11 +26,12 @@ export async function tryRelease(release: string): Promise<string> {
   const directory = testDirectory()
   const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter)
   const args = [...NAMESPACES, 'bash', '-c', SCRIPT, 'bash', releaseFile(`${release}/try.sh`)]
-  const { stdout } = await run('unshare', args, {
+  const { stdout, stderr } = await run('unshare', args, {
     cwd: directory,
     env: { PATH, ROOT, HOME: directory, TMPDIR: directory },
     timeout: TRY_MS,
     killSignal: 'SIGKILL',
   })
+  onTestFailed(() => console.error(stderr))
   return stdout
 }
