@@ -281,6 +281,7 @@ export abstract class ClientSocket implements StreamHandler {
       this.#isDestroyed || this.isDraining || this.replies.isClosed || this.isTransferring
     if (isOver || !isInputLeft) return this.close()
     this.isAbandoned = true
+    this.activeMs = this.clock.monotonicMs() // not idle: its requests are yet to start
     this.stream = nullStream(this.stream)
     this.replies.redirect(this.stream)
     // The queue limits the work per iteration, because all connections of a client close at once.
