@@ -99,6 +99,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
 /** These start before the other files. */
 export const SMALL_BUT_SLOW: readonly string[] = [
   'test/compat/package/join.test.ts',
+  'test/compat/package/overlap.test.ts',
   'test/integration/server/power-cut.test.ts',
 ]
 
@@ -145,6 +146,7 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/package/three-machines.test.ts',
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
+  'test/e2e/advice.test.ts',
   'test/e2e/auth/random-cluster.test.ts',
   'test/e2e/http/store-node.test.ts',
   'test/e2e/membership.test.ts',
