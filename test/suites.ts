@@ -99,7 +99,6 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
 /** These start before the other files. */
 export const SMALL_BUT_SLOW: readonly string[] = [
   'test/compat/package/join.test.ts',
-  'test/compat/package/overlap.test.ts',
   'test/integration/server/power-cut.test.ts',
 ]
 
@@ -134,16 +133,17 @@ export const ALONE: readonly string[] = [
  */
 export const GUEST_FILE = 'test/compat/package/power-cut.test.ts'
 
-/** These run alone if they include their long tests. */
+/**
+ * These run alone if they include their long tests. A fleet of machines takes both cores, so that
+ * servers miss their timeouts, in the fleet and in every test beside it.
+ */
 export const ALONE_IF_LONG: readonly string[] = [
-  GUEST_FILE,
   'test/compat/applications/',
+  'test/compat/examples/web-machines.test.ts',
   'test/compat/keep/crawlers.test.ts',
   'test/compat/kubernetes/pods.test.ts',
   'test/compat/outages/',
-  'test/compat/package/replacement.test.ts',
-  'test/compat/package/takeover.test.ts',
-  'test/compat/package/three-machines.test.ts',
+  'test/compat/package/',
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
   'test/e2e/advice.test.ts',
