@@ -135,7 +135,7 @@ export const GUEST_FILE = 'test/compat/package/power-cut.test.ts'
 
 /**
  * These run alone if they include their long tests. A fleet of machines takes both cores, so that
- * servers miss their timeouts, in the fleet and in every test beside it.
+ * servers can miss their timeouts, in the fleet and in the tests beside it.
  */
 export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/applications/',
