@@ -118,7 +118,7 @@ const DEFINITIONS = {
     summary: 'The data directory is gone, and the only copy of the data is in memory',
     impact: 'reads and backups continue, writes are refused',
     advice:
-      'Put the directory back. Otherwise, do not stop the server yet. Run raftcached backup FILE, then raftcached restore FILE into a new directory, and restart raftcached serve with that directory as --data.',
+      'Put the directory back. Otherwise, do not stop the server yet. Run raftcached backup FILE, then raftcached restore FILE into a new directory, and restart raftcached serve with that directory as --data. If you have just mounted the right disk after an empty start, only restart the server.',
   },
   /** A single server could not write to its disk, and goes on from memory. */
   diskFailed: {
@@ -385,7 +385,7 @@ const DEFINITIONS = {
     ...WARNING,
     summary: 'The items no longer require a login',
     advice:
-      'With the package, set RAFTCACHED_AUTH_FILE or RAFTCACHED_ALLOW_ANONYMOUS=1 in /etc/raftcached/serve.env, and restart the service.',
+      'With the package, set RAFTCACHED_AUTH_FILE or RAFTCACHED_ALLOW_ANONYMOUS=1 in /etc/raftcached/serve.env, and restart the service. Remove RAFTCACHED_ALLOW_ANONYMOUS afterwards, or this warning stays off.',
   },
   /** The service has found its data directory empty, although it had data before. */
   startedEmpty: {

@@ -220,7 +220,7 @@ export const MISSING_LOGIN =
 export const EMPTY_START_MARKER = 'started-empty'
 
 export function describeEmptyStart(directory: string): string {
-  return `the server has started empty, although ${directory} had data: stop the server and mount its disk, or end this warning with sudo rm ${directory}/${EMPTY_START_MARKER}`
+  return `the server has started empty, although ${directory} had data: stop the server and its socket unit, mount its disk and start the server again, or end this warning with sudo rm ${directory}/${EMPTY_START_MARKER}`
 }
 
 export function describeOpenPorts(ports: readonly string[]): string {
