@@ -18,6 +18,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   storage: [
     'integration/server/power-cut',
     'simulation/only-copy',
+    'e2e/replaced-directory',
     'integration/server/log/no-space',
     'integration/server/keystore/keystore-file',
     'integration/server/inspect/verify',

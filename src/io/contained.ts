@@ -102,6 +102,7 @@ export class ContainedIo {
       list: (path) => this.#run(() => disk.list(path)),
       readFile: (path) => this.#run(() => disk.readFile(path)),
       rename: (from, to) => this.#run(() => disk.rename(from, to)),
+      adoptDirectory: (path) => this.#run(() => disk.adoptDirectory(path)),
       remove: (path) => this.#run(() => disk.remove(path)),
       syncDirectory: (path) => this.#run(() => disk.syncDirectory(path)),
       freeBytes: (path) => this.#run(() => disk.freeBytes(path)),

@@ -15,6 +15,7 @@ export class DiskStall {
       list: (path) => disk.list(path),
       readFile: (path) => disk.readFile(path),
       freeBytes: (path) => disk.freeBytes(path),
+      adoptDirectory: (path) => disk.adoptDirectory(path),
       isOutOfInodes: (path) => disk.isOutOfInodes(path),
       sizeBytes: (path) => disk.sizeBytes(path),
       fileId: (path) => disk.fileId(path),

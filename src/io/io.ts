@@ -132,6 +132,11 @@ export interface Disk {
    * @returns null if another process holds it.
    */
   lock(path: string): Promise<FileLock | null>
+  /**
+   * Allows changes to the directory that has replaced the locked directory at `path`. Until then,
+   * that directory is read-only for this process (locked-directories.ts).
+   */
+  adoptDirectory(path: string): Promise<void>
 }
 
 export interface FileId {

@@ -19,6 +19,9 @@ import type { FileLock } from './io.ts'
 /** `held` by this process, `taken` by another, or why this kind of lock is unavailable. */
 type Outcome = 'held' | 'taken' | Error
 
+/** The name of the lock file that locks its directory. */
+export const DIRECTORY_LOCK = 'lock'
+
 /** Timeout of the `flock` program, which may hang on a network file system. */
 const PROGRAM_MS = 10_000
 
@@ -31,7 +34,7 @@ const PROGRAM_MS = 10_000
  */
 export async function lockFile(path: string): Promise<FileLock | null> {
   const file = await open(path, 'a+')
-  const isOfDirectory = basename(path) === 'lock'
+  const isOfDirectory = basename(path) === DIRECTORY_LOCK
   const companion = await (isOfDirectory ? open(dirname(path), 'r') : open(`${path}.flock`, 'a+'))
   const release = async () => {
     await file.close()

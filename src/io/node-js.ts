@@ -31,7 +31,7 @@ import { acceptInherited, readQueues } from './inherited-connections.ts'
 import { isInherited, listenOnInherited } from './inherited-sockets.ts'
 import type { Address, Disk, DiskFile, Io, Listener, ListenTls, Network, Stream } from './io.ts'
 import { BACKLOG, codeOf, TLS_WANTED } from './io.ts'
-import { lockFile } from './lock.ts'
+import { LockedDirectories } from './locked-directories.ts'
 import { createPassingTime } from './passing-time.ts'
 import { clearTimeout, monotonicMs, setImmediate, setTimeout, wallMs } from './real-time.ts'
 import { listenAtFile } from './socket-file.ts'
@@ -76,8 +76,11 @@ export function createNodeIo(): Io {
   }
 }
 
+const lockedDirectories = new LockedDirectories()
+
 const nodeDisk: Disk = {
   async makeDirectory(directory) {
+    await lockedDirectories.check(directory)
     const first = await mkdir(directory, { recursive: true, mode: 0o700 })
     if (first === undefined) return
     // Sync the parent of each created directory, to make its new entry durable.
@@ -106,6 +109,7 @@ const nodeDisk: Disk = {
   },
 
   async open(file, { create, readOnly = false, isDurable = false }) {
+    if (!readOnly) await lockedDirectories.check(file)
     const { O_RDONLY, O_RDWR, O_CREAT, O_TRUNC, O_DSYNC } = fs.constants
     const flags =
       (readOnly ? O_RDONLY : O_RDWR) |
@@ -117,10 +121,14 @@ const nodeDisk: Disk = {
 
   async rename(from, to) {
     await keepMode(from, to)
+    await lockedDirectories.check(to)
     await rename(from, to)
   },
 
-  remove: unlink,
+  async remove(file) {
+    await lockedDirectories.check(file)
+    await unlink(file)
+  },
 
   async syncDirectory(directory) {
     const handle = await open(directory, 'r')
@@ -153,7 +161,9 @@ const nodeDisk: Disk = {
     }
   },
 
-  lock: lockFile,
+  lock: (file) => lockedDirectories.lock(file),
+
+  adoptDirectory: (directory) => lockedDirectories.adopt(directory),
 }
 
 /** A file system without a fixed number of inodes reports a total of 0. */

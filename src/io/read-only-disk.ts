@@ -47,6 +47,7 @@ export function readOnlyDisk(
     remove: refuse,
     syncDirectory: refuse,
     lock: refuse,
+    adoptDirectory: refuse,
   }
 }
 

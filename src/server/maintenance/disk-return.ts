@@ -78,17 +78,21 @@ export class DiskReturn {
 
   async #isUsable(): Promise<boolean> {
     if (!(await this.#markIfOwn())) return false
-    const { groupAt } = this.#options
-    for (const directory of [groupAt, `${groupAt}/log`]) await this.#probe(directory)
+    const { io, directory, groupAt } = this.#options
+    const writableVote = await io.disk.open(`${directory}/vote`, { create: false })
+    await writableVote.close()
+    for (const path of [groupAt, `${groupAt}/log`]) await this.#probe(path)
     return this.#holdsAllEntries()
   }
 
   /** The vote's checksum covers the server ID, and any other process would have raised the term. */
   async #markIfOwn(): Promise<boolean> {
     const { raft, io, directory } = this.#options
-    const file = await io.disk.open(`${directory}/vote`, { create: false })
+    const file = await io.disk.open(`${directory}/vote`, { create: false, readOnly: true })
     const copies = await readVoteCopies(file, raft.id).finally(() => file.close())
     if (copies[newestCopy(copies)]?.hardState?.term !== raft.term) return false
+    // A repaired disk can return as another device, or as a copy.
+    await io.disk.adoptDirectory(directory)
     await markStale(io.disk, directory, true)
     return true
   }

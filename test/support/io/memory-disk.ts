@@ -370,6 +370,9 @@ export class MemoryDisk implements Disk {
     return Math.max(0, Math.min(this.roomBytes, limitBytes - this.usedBytes))
   }
 
+  /** Only the real disk guards a locked directory. */
+  async adoptDirectory(): Promise<void> {}
+
   async isOutOfInodes(): Promise<boolean> {
     return this.hasNoInodes
   }

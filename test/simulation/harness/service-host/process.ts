@@ -91,6 +91,7 @@ export class ModelProcess {
       remove: (path) => this.whileAlive(() => disk.remove(path)),
       syncDirectory: (path) => slowly(() => disk.syncDirectory(path)),
       freeBytes: () => this.whileAlive(() => disk.freeBytes()),
+      adoptDirectory: () => this.whileAlive(() => disk.adoptDirectory()),
       isOutOfInodes: () => this.whileAlive(() => disk.isOutOfInodes()),
       sizeBytes: () => this.whileAlive(() => disk.sizeBytes()),
       fileId: (path) => this.whileAlive(() => disk.fileId(path)),
