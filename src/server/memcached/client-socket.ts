@@ -175,7 +175,7 @@ export abstract class ClientSocket implements StreamHandler {
     if (this.replies.first || isSending || isTransferring || this.isSubscribed) {
       this.activeMs = nowMs
     }
-    const isIdle = idleMaxMs > 0 && nowMs - this.activeMs > idleMaxMs
+    const isIdle = idleMaxMs > 0 && !this.isAbandoned && nowMs - this.activeMs > idleMaxMs
     if (isIdle) this.#host.stats.add('idle_kicks')
     const isStalled = budget.isStalled(nowMs, this.activeMs, isSending && !isTransferring)
     if (isIdle || isStalled) return this.destroy()
@@ -281,7 +281,7 @@ export abstract class ClientSocket implements StreamHandler {
       this.#isDestroyed || this.isDraining || this.replies.isClosed || this.isTransferring
     if (isOver || !isInputLeft) return this.close()
     this.isAbandoned = true
-    this.activeMs = this.clock.monotonicMs() // not idle: its requests are yet to start
+    this.activeMs = this.clock.monotonicMs() // not stalled: its requests are yet to start
     this.stream = nullStream(this.stream)
     this.replies.redirect(this.stream)
     // The queue limits the work per iteration, because all connections of a client close at once.

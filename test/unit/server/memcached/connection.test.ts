@@ -129,8 +129,8 @@ test('the requests that a disconnected client leaves take effect, in a later ite
   client.say('get k\r\n')
   client.receive('delete k\r\n')
   expect(client.isPaused).toBe(true)
-  client.nowMs += 1_100
   client.connection.onClose()
+  client.nowMs += 1_100
   client.connection.check(client.nowMs, 1_000) // the idle timeout must not end the wait
   expect(client.store.writes).toEqual([])
   client.settle()
