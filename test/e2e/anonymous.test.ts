@@ -1,6 +1,6 @@
 /** A real server that is started without --auth-file in a cluster with users. */
 
-import { readdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { withLogin } from '../../src/client/login.ts'
@@ -52,6 +52,8 @@ test('a single server warns of a forgotten --auth-file, until --allow-anonymous 
     return tryCli('store', ['status', '--check', '--server', server.address])
   }
   await server.start('--auth-file', users)
+  // As on a disk without inodes, the marker of the warning cannot be created as a new file.
+  mkdirSync(join(server.data, 'login-dropped.tmp'))
 
   for (const _ of ['first', 'second']) {
     const { stdout, code } = await restart()

@@ -155,8 +155,8 @@ export class Admission {
       (!this.#hasHeard('users') && this.#hasHeardEnough(this.#membership, unheard.length))
     if (!mayServe) return others.forEach(greet)
     this.#isServing = true
-    if (this.#isMarked && !this.#hasHeard('anybody')) this.#setMarker(DROPPED_MARKER, true)
-    this.#setMarker(MARKER, false)
+    if (this.#isMarked && !this.#hasHeard('anybody')) this.#markDropped()
+    else this.#setMarker(MARKER, false)
     if (this.isLoginMissing) this.#options.logger.warn({}, MISSING_LOGIN)
     if (this.#hasLoggedRefusal) {
       this.#options.logger.info({}, 'serving clients now: not all other members require a login')
@@ -213,18 +213,30 @@ export class Admission {
     )
   }
 
-  /** A full disk must not keep a server from starting, so a failure is only logged. */
+  /** A rename needs no new file, and leaves one of the two markers whatever fails. */
+  #markDropped(): void {
+    this.#markers.delete(MARKER)
+    this.#markers.add(DROPPED_MARKER)
+    const { io, directory } = this.#options
+    this.#writeMarker(DROPPED_MARKER, (path) => io.disk.rename(`${directory}/${MARKER}`, path))
+  }
+
   #setMarker(name: string, isMarked: boolean): void {
     if (isMarked === this.#markers.has(name)) return
     if (isMarked) this.#markers.add(name)
     else this.#markers.delete(name)
-    const { io, logger, directory } = this.#options
+    const { io, directory } = this.#options
+    this.#writeMarker(name, (path) =>
+      isMarked ? replaceFile(io.disk, directory, name, []) : io.disk.remove(path),
+    )
+  }
+
+  /** A full disk must not keep a server from starting, so a failure is only logged. */
+  #writeMarker(name: string, write: (path: string) => Promise<unknown>): void {
+    const { logger, directory } = this.#options
     const path = `${directory}/${name}`
     this.#markerWrites = this.#markerWrites
-      .then(async () => {
-        if (isMarked) await replaceFile(io.disk, directory, name, [])
-        else await io.disk.remove(path)
-      })
+      .then(() => write(path))
       .catch((error) => logger.warn({}, `${path} could not be updated: ${error.message}`))
   }
 }
