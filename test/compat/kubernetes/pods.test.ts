@@ -341,6 +341,10 @@ function manifestScenarios(): void {
     await apply(await released('kubernetes.yaml'))
     await checkRestart('memcached-0')
     await awaitReady('raftcached-0', 'raftcached-1')
+    // The Service has no endpoint until a proxy passes its readiness probe, up to 5 s after the servers.
+    await until(
+      "kubectl exec raftcached-2 -- timeout 2 bash -c ': </dev/tcp/raftcached-proxy/11211'",
+    )
     await checkRestart('raftcached-2', '--server raftcached-proxy:11211')
     await run('kubectl wait deployment --all --for=condition=Available --timeout=120s')
   })
