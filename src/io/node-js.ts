@@ -120,8 +120,8 @@ const nodeDisk: Disk = {
   },
 
   async rename(from, to) {
-    await keepMode(from, to)
     await lockedDirectories.check(to)
+    await keepMode(from, to)
     await rename(from, to)
   },
 
