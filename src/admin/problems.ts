@@ -118,7 +118,7 @@ const DEFINITIONS = {
     summary: 'The data directory is gone, and the only copy of the data is in memory',
     impact: 'reads and backups continue, writes are refused',
     advice:
-      'Put the directory back. Otherwise, do not stop the server yet. Run raftcached backup FILE, then raftcached restore FILE into a new directory, and restart raftcached serve with that directory as --data. If you have just mounted the right disk after an empty start, only restart the server.',
+      'If you have just mounted the right disk after an empty start, restart the server. Otherwise, put the directory back. If you cannot, do not stop the server yet. Run raftcached backup FILE, then raftcached restore FILE into a new directory, and restart raftcached serve with that directory as --data.',
   },
   /** A single server could not write to its disk, and goes on from memory. */
   diskFailed: {
