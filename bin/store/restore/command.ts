@@ -34,6 +34,7 @@ const OFFLINE_ONLY = ['data', 'cip', 'cport', 'sip', 'sport', 'advertiseCip', 'a
 
 const START_SERVICE = `A backup has no logins, so check that /etc/raftcached/serve.env is complete.
 Then start the server with: sudo systemctl start raftcached-serve`
+const NO_LOGINS = 'A backup has no logins. If the data required a login, add --auth-file.'
 
 export function register(program: Command): void {
   const command = program
@@ -154,6 +155,7 @@ async function restoreFrom(
     'For a dedicated cluster, start a load balancer with fresh data, then this server with:',
     ...starts,
     'and others with empty directories: writes are accepted once there are two servers.',
+    NO_LOGINS,
   ]
   const [first] = servers
   const lines =
@@ -172,6 +174,7 @@ async function restoreFrom(
           'Start a load balancer with fresh data, then all of these servers:',
           ...starts,
           'and others with empty directories: writes are accepted once each shard has two servers.',
+          NO_LOGINS,
         ]
   if (part) {
     const { index, count } = part
