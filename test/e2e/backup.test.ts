@@ -119,24 +119,29 @@ test('a backup under load has every write acknowledged before it, and restores t
 test('a restore keeps flags, expiry and CAS unique, and items expire on time', async () => {
   const cluster = stopAfterTest(await TestCluster.start(2))
   const { cport } = await cluster.leader()
-  const socket = net.connect(cport, '127.0.0.1')
-  const soonSeconds = Math.floor(Date.now() / 1_000) + 3
-  const laterSeconds = soonSeconds + 1_000
-  socket.write(`set soon 1 ${soonSeconds} 1\r\na\r\nset later 2 ${laterSeconds} 1\r\nb\r\n`)
-  let replies = ''
-  socket.on('data', (chunk) => {
-    replies += chunk
-  })
-  await eventually('both', () => replies === 'STORED\r\nSTORED\r\n')
-  socket.destroy()
-  await store('backup', 'b', '--lbport', cluster.lbcport)
+  const writer = await TextClient.connect(cport)
+  const set = async (line: string, value: string) =>
+    expect(await writer?.request(`set ${line} 1\r\n${value}\r\n`)).toBe('STORED')
+  const laterSeconds = Math.floor(Date.now() / 1_000) + 1_000
+  await set(`later 2 ${laterSeconds}`, 'b')
+  // The backup must end before `soon` expires, however long the command takes to start.
+  let soonSeconds = 0
+  for (let lifetimeSeconds = 3; Date.now() >= soonSeconds * 1_000; lifetimeSeconds *= 2) {
+    soonSeconds = Math.floor(Date.now() / 1_000) + lifetimeSeconds
+    await set(`soon 1 ${soonSeconds}`, 'a')
+    await store('backup', 'b', '--force', '--lbport', cluster.lbcport)
+  }
+  writer?.close()
   const { stdout } = await store('keystore', '--full', 'b')
   expect(sorted(stdout).map((line) => line.replace(/\d+ (.)$/, 'n $1'))).toEqual([
     `later 2 ${new Date(laterSeconds * 1_000).toISOString()} n b`,
     `soon 1 ${new Date(soonSeconds * 1_000).toISOString()} n a`,
   ])
   await delay(soonSeconds * 1_000 + 100 - Date.now())
-  expect((await store('restore', 'b', '--data', 'srv')).code).toBe(0)
+  expect(await store('restore', 'b', '--data', 'srv')).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('A backup has no logins'),
+  })
   expect(sorted((await store('keystore', '--full', 'srv')).stdout)).toEqual(sorted(stdout))
   const restored = stopAfterTest(await TestCluster.prepare(2))
   const [first, second] = restored.servers
