@@ -14,13 +14,18 @@ const TLS_TEXTS: Readonly<Record<TlsMode, string>> = {
 
 /** @returns a line for the login and a line for TLS, each only if the processes differ in it. */
 export function describeAccessDifferences(all: readonly NamedAccess[]): string[] {
-  const servers = all.filter(({ login }) => login !== undefined)
-  const logins = group(servers, ({ login }) => (login ? 'required' : 'no --auth-file'))
   const modes = group(all, ({ tls }) => TLS_TEXTS[tls] ?? `TLS mode ${tls}`)
   return [
-    ...(logins.length > 1 ? [`not all servers require a login: ${logins.join('; ')}`] : []),
+    ...describeLoginDifference(all),
     ...(modes.length > 1 ? [`TLS settings differ: ${modes.join('; ')}`] : []),
   ]
+}
+
+/** @returns a line if only some servers require a login. */
+export function describeLoginDifference(all: readonly NamedAccess[]): string[] {
+  const servers = all.filter(({ login }) => login !== undefined)
+  const logins = group(servers, ({ login }) => (login ? 'required' : 'no --auth-file'))
+  return logins.length > 1 ? [`not all servers require a login: ${logins.join('; ')}`] : []
 }
 
 function group(all: readonly NamedAccess[], describe: (one: NamedAccess) => string): string[] {

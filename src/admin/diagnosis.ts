@@ -21,6 +21,7 @@ import {
   quorumSize,
 } from '../protocol/cluster/status.ts'
 import { listed } from '../protocol/words.ts'
+import { describeLoginDifference } from './access-differences.ts'
 import { backupOf, backupProblems } from './backup-status.ts'
 import { accessOf } from './differences.ts'
 import { describeAgo, describeLag, describeSpan, secondsText, shortSizeText } from './format.ts'
@@ -90,6 +91,7 @@ export function diagnose(observation: Observation): Problem[] {
     ...ownWarnings(observation, 'startedEmpty', ({ startedEmptyIn }) =>
       startedEmptyIn === undefined ? [] : [describeEmptyStart(startedEmptyIn)],
     ),
+    ...describeLoginDifference(accessOf(observation)).map((text) => problem('loginsDiffer', text)),
     ...ignoredSettings(observation),
     ...openPorts(observation),
     ...shards.flatMap(twoVoters),

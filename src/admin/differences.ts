@@ -1,6 +1,6 @@
 /**
  * Finds settings in which servers differ, that have no effect, or that leave sessions evictable. They
- * may be intended, so they are not problems. Pure.
+ * may be intended, so they are not problems, although diagnosis.ts warns of a few too. Pure.
  */
 
 import { addressText } from '../io/io.ts'

@@ -394,6 +394,13 @@ const DEFINITIONS = {
     advice:
       'If a disk is not mounted, follow docs/guides/recover.md#the-server-has-started-empty in /usr/share/doc/raftcached.',
   },
+  /** Only some servers require a login, so the others may serve every item without one. */
+  loginsDiffer: {
+    ...ADVISORY,
+    summary: 'Only some servers require a login',
+    advice:
+      'Restart the other servers with --auth-file, or with RAFTCACHED_AUTH_FILE in /etc/raftcached/serve.env. If you are turning the login off, continue with the remaining servers.',
+  },
   /** A variable or a line of a configuration file is ignored, or is not read as it seems to be meant. */
   settingIgnored: {
     ...ADVISORY,

@@ -19,6 +19,7 @@ const GUIDES: Partial<Record<ProblemCode, string>> = {
   diskLow: 'guides/maintain.md#disk',
   backupFailed: 'guides/back-up.md',
   portOpen: 'guides/secure.md#close-the-ports',
+  loginsDiffer: 'guides/secure.md#require-a-login',
   oneDisk: 'guides/survive-a-dead-machine.md',
 }
 
