@@ -21,7 +21,7 @@ Survive a dead machine:
 Manage data and access:
   usage                print the items and bytes of each key prefix
   config               show or change which keys are kept, and other settings
-  backup               save all items to a file
+  backup               save the durable items to a file
   restore              restore a cluster or some keys from a backup
   passwd               add or update a user
   keygen               create a cluster key

@@ -1,4 +1,4 @@
-/** `raftcached backup`: writes all items of a running cluster to a file, a pipe or a directory. */
+/** `raftcached backup`: writes the durable items of a cluster to a file, a pipe or a directory. */
 
 import { join } from 'node:path'
 import { type Command, InvalidArgumentError, Option } from 'commander'

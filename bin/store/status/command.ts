@@ -40,8 +40,9 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
-After --wait, a rolling restart can continue. With three or more servers, the others serve while one
-is down. With fewer, no kept key is lost, but nothing is served while the first or only server is down.
+After --wait, a rolling restart can continue. With three or more voters in each shard, the others
+serve while one is down. With fewer, no kept key is lost, but nothing is served while a voter is down,
+such as the first of two machines.
 
 Columns of --verbose:
   behind    entries of the leader's log that the server is not known to have
