@@ -59,7 +59,7 @@ from_conda() {
 from_conda helm kubernetes-helm
 if [ "${1-}" = all ]; then
   packages="$packages catatonit containernetworking-plugins e2fsprogs lintian nftables qemu-system-x86"
-  packages="$packages python3-celery"
+  packages="$packages php-memcache python3-celery"
   # Docker's own package of containerd conflicts with Debian's.
   command -v containerd >/dev/null || packages="$packages containerd runc"
   from_conda kubernetes kubernetes-server=1.34 kubernetes-client etcd coredns

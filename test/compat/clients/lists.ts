@@ -5,6 +5,7 @@
  * Each program in `lists` sets and gets one key after another, and prints a line for each: the
  * start (Unix milliseconds), the duration in milliseconds, and 1 if both calls succeeded.
  */
+import { readPage } from '../../support/docs/pages.ts'
 import { PYTHON } from '../../support/processes.ts'
 import { SPYMEMCACHED } from './libraries.ts'
 
@@ -21,6 +22,7 @@ const PHP = {
 /** By library name: the command that runs its program with a comma-separated server list. */
 export const LISTS: Readonly<Record<string, (servers: string) => Command>> = {
   'memcached (PHP)': (servers) => ['php', 'php-memcached.php', servers, JSON.stringify(PHP)],
+  'symfony-cache (PHP)': (servers) => ['php', 'php-symfony-cache.php', symfonyDsn(servers)],
   'pylibmc (Python)': (servers) => python('pylibmc', servers, { behaviors: LIBMEMCACHED }),
   'pymemcache (Python)': (servers) =>
     python('pymemcache', servers, { retry_attempts: 0, dead_timeout: 5 }),
@@ -29,6 +31,12 @@ export const LISTS: Readonly<Record<string, (servers: string) => Command>> = {
   'memjs (npm)': (servers) => [process.execPath, 'npm-memjs.mjs', servers],
   'spymemcached, text (Java)': (servers) => java(servers, 'text'),
   'spymemcached, binary (Java)': (servers) => java(servers, 'binary'),
+}
+
+function symfonyDsn(servers: string): string {
+  const [dsn = ''] = /memcached:\/\/A:[^`]+/.exec(readPage('docs/deployments/proxy.md')) ?? []
+  const addresses = servers.split(',')
+  return dsn.replace(/[ABC]:7001/g, () => addresses.shift() ?? '')
 }
 
 function python(name: string, servers: string, settings: object): Command {

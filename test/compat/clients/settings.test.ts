@@ -5,10 +5,13 @@
  * A program of settings/ stores an item, and prints `ready`. For each line of its input, it reads the
  * item, and repeats the line with `hit` or `failed`.
  */
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { CLIENT_SETTINGS } from '../../../src/protocol/client-settings.ts'
-import { blocksOf } from '../../support/docs/pages.ts'
+import { blocksOf, readPage } from '../../support/docs/pages.ts'
 import { longDescribe } from '../../support/long.ts'
 import { PYTHON } from '../../support/processes.ts'
 import { TestStandalone } from '../../support/standalone.ts'
@@ -111,6 +114,11 @@ function settingsOf({ software, settings }: Client): string {
   return settings ?? printed?.lines.join('\n') ?? ''
 }
 
+async function outputOf(command: string, ...args: string[]): Promise<string> {
+  const cwd = join(import.meta.dirname, 'settings')
+  return (await promisify(execFile)(command, args, { cwd })).stdout.trim()
+}
+
 test('every program with printed settings is tested', () => {
   const tested = [...CLIENTS.map(({ software }) => software), 'MediaWiki', 'SimpleSAMLphp']
   expect(CLIENT_SETTINGS.filter(({ software }) => !tested.includes(software))).toEqual([])
@@ -162,4 +170,32 @@ function defineTests(): void {
       })
     }
   }
+
+  test('Django needs both timeouts to give up on a dead machine', async () => {
+    const [, settings = ''] = /`("timeout".*?)`/.exec(readPage(GUIDE)) ?? []
+    const variants = [settings, ...settings.split(', ')]
+    const outcomes = variants.map((each) => outputOf(PYTHON, '-I', 'dead-machine.py', each))
+    expect(await Promise.all(outcomes)).toEqual([
+      'reply: gave up, connection: gave up',
+      'reply: gave up, connection: blocked',
+      'reply: blocked, connection: gave up',
+    ])
+  })
+
+  async function countSessionCopies(...phpFlags: string[]): Promise<number> {
+    const relays = [new Relay(server.port), new Relay(server.port)]
+    const ports = await Promise.all(relays.map((relay) => relay.listen()))
+    const savePath = ports.map((port) => `tcp://127.0.0.1:${port}`).join()
+    try {
+      await outputOf('php', ...phpFlags, 'memcache-session.php', savePath)
+      return relays.filter(({ received }) => received.includes('alice')).length
+    } finally {
+      for (const relay of relays) relay.close()
+    }
+  }
+
+  test("PHP's extension memcache needs its setting to write a session only once", async () => {
+    const setting = blocksOf('ini', GUIDE)[1]?.replace(/\s/g, '')
+    expect([await countSessionCopies(`-d${setting}`), await countSessionCopies()]).toEqual([1, 2])
+  })
 }

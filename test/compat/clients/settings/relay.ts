@@ -6,6 +6,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 export class Relay {
   /** While this is true, each request resets its connection. */
   isFailing = false
+  /** Everything that clients have sent. */
+  received = ''
   #resumed: Promise<void> = Promise.resolve()
   #port = 0
   readonly #listener = createServer()
@@ -33,6 +35,7 @@ export class Relay {
     for (const socket of [client, server]) socket.on('error', () => {})
     client.on('close', () => server.destroy())
     client.on('data', (chunk) => {
+      this.received += chunk
       if (this.isFailing) client.resetAndDestroy()
       else void this.#resumed.then(() => server.write(chunk))
     })
