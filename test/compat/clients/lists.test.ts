@@ -32,6 +32,7 @@ const names = LIBRARIES.filter(({ name, isInstalled }) => name in LISTS && isIns
 const calls = new Map<string, Call[]>(names.map((name) => [name, []]))
 const programs: ChildProcess[] = []
 let cluster: TestCluster | undefined
+let watchedFromMs = 0
 
 function start(name: string, servers: string): void {
   const [command, ...args] = LISTS[name]?.(servers) ?? ['']
@@ -64,7 +65,9 @@ beforeAll(async () => {
     cluster.startServer(server)
     await cluster.ready()
   }
-  await delay(FORGETTING_MS + WATCHED_MS)
+  await delay(FORGETTING_MS)
+  watchedFromMs = Date.now()
+  await delay(WATCHED_MS)
 }, 300_000)
 
 afterAll(async () => {
@@ -80,6 +83,7 @@ longTest.each(names)('%s fails over when one of its servers is down', (name) => 
     `${name}: ${failed.length} of ${made.length} failed, the slowest took ${slowestMs} ms`,
   )
   expect(failed.length).toBeLessThan(FAILED_RATIO_MAX * made.length)
-  const watchedFromMs = (made.at(-1)?.beganMs ?? 0) - WATCHED_MS
-  expect(failed.filter(({ beganMs }) => beganMs > watchedFromMs)).toEqual([])
+  const watched = made.filter(({ beganMs }) => beganMs > watchedFromMs)
+  expect(watched.length, 'the library still completes calls').toBeGreaterThan(0)
+  expect(watched.filter(({ isDone }) => !isDone)).toEqual([])
 })

@@ -2,6 +2,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { Client } from 'memjs'
 
+/** memjs leaves a call waiting if its connection closes, so the manual advises a deadline. */
+const DEADLINE_MS = 6_000
+
 const client = Client.create(process.argv[2], {
   failover: true,
   failoverTime: 2,
@@ -10,10 +13,11 @@ const client = Client.create(process.argv[2], {
 for (let n = 0; ; n++) {
   const begunMs = Date.now()
   const key = `${process.pid}-${n % 100}`
-  const isDone = await client
+  const calls = client
     .set(key, `${n}`)
     .then(async () => String((await client.get(key)).value) === `${n}`)
     .catch(() => false)
+  const isDone = await Promise.race([calls, delay(DEADLINE_MS, false)])
   console.log(begunMs, Date.now() - begunMs, Number(isDone))
   await delay(10)
 }
