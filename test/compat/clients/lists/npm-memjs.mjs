@@ -5,11 +5,11 @@ import { Client } from 'memjs'
 /** memjs leaves a call waiting if its connection closes, so the manual advises a deadline. */
 const DEADLINE_MS = 6_000
 
-const client = Client.create(process.argv[2], {
-  failover: true,
-  failoverTime: 2,
-  logger: { log() {} },
-})
+function createClient() {
+  return Client.create(process.argv[2], { failover: true, failoverTime: 2, logger: { log() {} } })
+}
+
+let client = createClient()
 for (let n = 0; ; n++) {
   const begunMs = Date.now()
   const key = `${process.pid}-${n % 100}`
@@ -17,7 +17,12 @@ for (let n = 0; ; n++) {
     .set(key, `${n}`)
     .then(async () => String((await client.get(key)).value) === `${n}`)
     .catch(() => false)
-  const isDone = await Promise.race([calls, delay(DEADLINE_MS, false)])
-  console.log(begunMs, Date.now() - begunMs, Number(isDone))
+  const outcome = await Promise.race([calls, delay(DEADLINE_MS, 'late')])
+  if (outcome === 'late') {
+    // The old client would send the abandoned call again at its next connection error.
+    client.close()
+    client = createClient()
+  }
+  console.log(begunMs, Date.now() - begunMs, Number(outcome === true))
   await delay(10)
 }
