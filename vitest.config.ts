@@ -5,6 +5,7 @@ import { COMPILER_FLAGS } from './test/support/runner/compiler-flags.ts'
 import { NO_EMPTY_RUN } from './test/support/runner/no-empty-run.ts'
 import { NO_SKIPS } from './test/support/runner/no-skips.ts'
 import { ProgressReporter } from './test/support/runner/progress.ts'
+import { runDirectory } from './test/support/runner/run-directory.ts'
 import { SlowFirstSequencer } from './test/support/runner/slow-first.ts'
 
 const ROOT = import.meta.dirname
@@ -44,6 +45,7 @@ const SETTINGS = {
   setupFiles: ['test/support/setup.ts'],
   server: { deps: { external: [/\/dist\/src\//, /\/dist-test\//] } },
   env: {
+    RUN_DIRECTORY: runDirectory(),
     // A server takes a second port for it, which another test may have drawn.
     RAFTCACHED_HPORT: '0',
     // Otherwise every `store up` would start a proxy, and compete for port 11211.

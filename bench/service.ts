@@ -73,10 +73,10 @@ await runCommand('bench service', async () => {
 })
 
 async function buildImage(): Promise<void> {
-  const { deb } = await buildPackages(join(directory, 'packages'), 'none')
+  const { deb } = await buildPackages()
   const files = [deb, join(ROOT, 'bench/restarts/waiting-clients.py')]
-  if (against) files.push(await buildReleasedDeb(against, directory))
-  await image.build(files, ['python3'], 'trixie')
+  if (against) files.push(await buildReleasedDeb(against))
+  await image.build(files, { name: 'python', suite: 'trixie', packages: ['python3'] })
   slowSyncEnvironment(join(image.root, 'opt'), 0)
 }
 

@@ -5,8 +5,7 @@
  *
  * Those columns are memcached and the stock client settings. A page may fail only if it meets a closed
  * port, or a connection that `kill -9` has broken. LemonLDAP::NG runs without its local session caches,
- * which would hide the store. IMAGE=DIR keeps the Debian system for the next run; DIR must be on the
- * file system of the temporary directory.
+ * which would hide the store.
  */
 import { mkdtempSync } from 'node:fs'
 import { rm } from 'node:fs/promises'

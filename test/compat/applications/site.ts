@@ -2,11 +2,11 @@
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CLIENT_SETTINGS } from '../../../src/protocol/client-settings.ts'
+import { BridgedMachine } from '../package/bridged-machine.ts'
 import type { Container } from '../package/container.ts'
 import { Bridge } from '../package/network.ts'
 import { APPLICATIONS, type Application } from './applications.ts'
 import { Browser } from './browser.ts'
-import { ApplicationMachine } from './machine.ts'
 import { type Experience, Users } from './users.ts'
 
 export interface Column {
@@ -17,14 +17,14 @@ export interface Column {
 
 export class Site {
   readonly column: Column
-  readonly machines: readonly [ApplicationMachine, ApplicationMachine, ApplicationMachine]
+  readonly machines: readonly [BridgedMachine, BridgedMachine, BridgedMachine]
   /** The machine to which the web load balancer sends everyone. */
-  front: ApplicationMachine
+  front: BridgedMachine
   readonly #bridge = new Bridge()
   readonly #users = APPLICATIONS.map((each) => new Users(each, () => this.newBrowser()))
 
   constructor(directory: string, column: Column) {
-    const machine = (number: number) => new ApplicationMachine(directory, this.#bridge, number)
+    const machine = (number: number) => new BridgedMachine(directory, this.#bridge, number)
     this.column = column
     this.machines = [machine(1), machine(2), machine(3)]
     this.front = this.machines[0]
@@ -55,14 +55,14 @@ export class Site {
   }
 
   /** Returns when they are browsing there. */
-  async moveUsersTo(machine: ApplicationMachine): Promise<void> {
+  async moveUsersTo(machine: BridgedMachine): Promise<void> {
     // The first pages compile the application, which is no wait for the store.
     await Promise.all(APPLICATIONS.map((each) => each.logIn(new Browser(() => machine))))
     this.front = machine
     await Promise.all(this.#users.map((users) => users.awaitGoodPages()))
   }
 
-  async #startMachine(machine: ApplicationMachine, image: Container): Promise<void> {
+  async #startMachine(machine: BridgedMachine, image: Container): Promise<void> {
     await machine.install(image)
     if (!this.column.hasOurSettings) return
     for (const application of APPLICATIONS) addOurSettings(machine, application)

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { Overview } from '../../../src/admin/overview.ts'
+import type { BridgedMachine } from '../package/bridged-machine.ts'
 import {
   type Application,
   logInToWiki,
@@ -9,7 +10,6 @@ import {
   MEDIAWIKI,
   SIMPLESAMLPHP,
 } from './applications.ts'
-import type { ApplicationMachine } from './machine.ts'
 import type { Site } from './site.ts'
 import type { Period } from './users.ts'
 
@@ -123,7 +123,7 @@ async function killLeader(site: Site): Promise<Outcome> {
   return {}
 }
 
-async function findLeader({ front, machines }: Site): Promise<ApplicationMachine> {
+async function findLeader({ front, machines }: Site): Promise<BridgedMachine> {
   const { members, leader }: Overview = JSON.parse(await front.run('raftcached status --json'))
   const { sip } = members.find(({ id }) => id === leader) ?? {}
   const machine = machines.find(({ address }) => address === sip)
@@ -131,7 +131,7 @@ async function findLeader({ front, machines }: Site): Promise<ApplicationMachine
   return machine
 }
 
-async function timed(machine: ApplicationMachine, script: string): Promise<Period> {
+async function timed(machine: BridgedMachine, script: string): Promise<Period> {
   const lines = (await machine.run(`date +%s%3N\n${script}\ndate +%s%3N`)).split('\n')
   return { fromMs: Number(lines[0]), toMs: Number(lines.at(-1)) }
 }

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { PYTHON } from '../../support/processes.ts'
-import { canBootWith, execute } from './debian.ts'
+import { canBootWith, DEBIAN_13, execute } from './debian.ts'
 import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
 
 const SLOW = { timeout: 600_000 }
@@ -22,7 +22,7 @@ const CLIENT_TIMEOUT_MS = 30_000
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('on Debian 13', defineTests)
 
 function defineTests() {
-  const boot = useFleet(['ceb7893'], 'trixie')
+  const boot = useFleet(['ceb7893'], DEBIAN_13)
   const bootServer = async (release?: string) => {
     const machine = await boot(release)
     await machine.run('raftcached takeover --yes')

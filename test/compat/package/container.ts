@@ -1,11 +1,11 @@
 /** A machine that runs at native speed, under systemd-nspawn. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ROOT } from '../../support/root.ts'
-import { DebianMachine, execute, installDebian, type Suite } from './debian.ts'
+import { copySystem, DebianMachine, execute, installDebian, type System } from './debian.ts'
 
 export class Container extends DebianMachine {
   readonly root: string
@@ -21,19 +21,14 @@ export class Container extends DebianMachine {
     this.root = join(directory, 'root')
   }
 
-  async build(
-    files: readonly string[],
-    packages: readonly string[] = [],
-    suite: Suite = 'bookworm',
-  ): Promise<void> {
-    await installDebian(this.root, files, packages, suite)
+  async build(files: readonly string[], system?: System): Promise<void> {
+    await installDebian(this.root, files, system)
     await execute('chroot', [this.root, 'systemctl', 'mask', 'console-getty'])
   }
 
-  /** Much faster than a build. The original must not be running. */
-  async copyFrom(original: Container): Promise<void> {
-    mkdirSync(this.root, { recursive: true })
-    await execute('cp', ['--archive', `${original.root}/.`, this.root])
+  /** The original must not be running. */
+  copyFrom(original: Container): Promise<void> {
+    return copySystem(original.root, this.root)
   }
 
   async start(): Promise<void> {

@@ -1,13 +1,23 @@
 /** A Debian system with systemd and memcached, but without Node.js. It needs root and mmdebstrap. */
 import { execFile, spawnSync } from 'node:child_process'
-import { cpSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { chmodSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { buildOrReuse } from '../../support/artifacts.ts'
 
 const PACKAGES = ['systemd', 'systemd-sysv', 'dbus', 'memcached', 'libstdc++6', 'libatomic1']
 
-/** Debian 12 and 13. */
-export type Suite = 'bookworm' | 'trixie'
+export interface System {
+  /** Systems of one name are built only once. */
+  readonly name: string
+  readonly suite: 'bookworm' | 'trixie'
+  readonly packages?: readonly string[]
+  /** Completes the system, in a chroot. */
+  readonly script?: string
+}
+
+export const DEBIAN_12: System = { name: 'debian-12', suite: 'bookworm' }
+export const DEBIAN_13: System = { name: 'debian-13', suite: 'trixie' }
 
 export const execute = promisify(execFile)
 
@@ -20,19 +30,42 @@ export function canBootWith(program: string): boolean {
 export async function installDebian(
   root: string,
   files: readonly string[],
-  packages: readonly string[] = [],
-  suite: Suite = 'bookworm',
+  system: System = DEBIAN_12,
 ): Promise<void> {
-  const download = 'chroot "$1" sh -c "cd /root && apt-get download memcached"'
+  await copySystem(await bootstrap(system), root)
+  for (const file of files) await copy(file, join(root, 'root'))
+}
+
+/** @returns the root of a system that must never be changed or booted. */
+export async function bootstrap(system: System): Promise<string> {
+  const { name, suite, packages = [], script = '' } = system
   const flags = [
     '--variant=apt',
     '--mode=root',
     `--include=${[...PACKAGES, ...packages]}`,
-    `--customize-hook=${download}`,
+    '--customize-hook=chroot "$1" sh -c "cd /root && apt-get download memcached"',
   ]
-  await execute('mmdebstrap', [...flags, suite, root], { maxBuffer: 2 ** 24 })
-  for (const file of files) cpSync(file, join(root, 'root', basename(file)))
-  writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost\n::1 localhost\n')
+  const directory = await buildOrReuse(name, async (partial) => {
+    const root = join(partial, 'root')
+    await execute('mmdebstrap', [...flags, suite, root], { maxBuffer: 2 ** 24 })
+    await execute('chroot', [root, 'sh', '-ec', script])
+    writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost\n::1 localhost\n')
+  })
+  return join(directory, 'root')
+}
+
+export async function copySystem(from: string, to: string): Promise<void> {
+  mkdirSync(join(to, 'root'), { recursive: true, mode: 0o755 })
+  chmodSync(join(to, 'root'), 0o700)
+  for (const name of readdirSync(from)) if (name !== 'root') await copy(join(from, name), to)
+  for (const name of readdirSync(join(from, 'root')))
+    await copy(join(from, 'root', name), join(to, 'root'))
+}
+
+/** Packages and /usr are most of a system, and nothing changes their files in place, so hard links are enough. */
+function copy(path: string, directory: string): Promise<unknown> {
+  const link = /(\/usr|\.deb|\.tar\.gz)$/.test(path) ? ['--link'] : []
+  return execute('cp', ['--archive', ...link, path, directory])
 }
 
 export abstract class DebianMachine {

@@ -24,7 +24,7 @@ if (HAS_LONG_TESTS) {
         await machine.kill()
         await rm(directory, { recursive: true })
       }, SLOW_MS)
-      await machine.build([], ['nodejs', 'npm'], 'trixie')
+      await machine.build([], { name: 'nodejs', suite: 'trixie', packages: ['nodejs', 'npm'] })
       await execute('bash', ['-ec', COPY_CLONE, join(machine.root, 'root/clone')], { cwd: ROOT })
       await machine.start()
 

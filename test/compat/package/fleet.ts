@@ -1,13 +1,12 @@
 /** Fresh machines on a bridge for each test. They have sessions, but no application. */
 import { rm } from 'node:fs/promises'
-import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
 import { eventually } from '../../support/eventually.ts'
 import { makeDirectory } from '../../support/processes.ts'
 import { BridgedMachine } from './bridged-machine.ts'
 import { buildPackages, buildReleasedDeb } from './build.ts'
 import { Container } from './container.ts'
-import type { Suite } from './debian.ts'
+import type { System } from './debian.ts'
 import { Bridge } from './network.ts'
 
 const FILE_SYSTEMS_MS = 1_200_000
@@ -67,7 +66,7 @@ export class FleetMachine extends BridgedMachine {
  */
 export function useFleet(
   releases: readonly string[] = [],
-  suite?: Suite,
+  system?: System,
 ): (release?: string) => Promise<FleetMachine> {
   let directory: string
   let image: Container
@@ -78,10 +77,10 @@ export function useFleet(
     directory = makeDirectory()
     bridge = new Bridge()
     await bridge.create()
-    const files = Object.values(await buildPackages(join(directory, 'packages'), 'none'))
-    for (const commit of releases) files.push(await buildReleasedDeb(commit, directory))
+    const files = Object.values(await buildPackages())
+    for (const commit of releases) files.push(await buildReleasedDeb(commit))
     image = new Container(directory)
-    await image.build(files, [], suite)
+    await image.build(files, system)
   }, FILE_SYSTEMS_MS)
 
   afterAll(async () => {

@@ -3,9 +3,13 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { kill } from '../../support/processes.ts'
-import { DebianMachine, execute, installDebian } from './debian.ts'
+import { DebianMachine, execute, installDebian, type System } from './debian.ts'
 
-const PACKAGES = ['udev', 'kmod', 'linux-image-cloud-amd64']
+const SYSTEM: System = {
+  name: 'guest',
+  suite: 'bookworm',
+  packages: ['udev', 'kmod', 'linux-image-cloud-amd64'],
+}
 const UNUSED_UNITS = ['serial-getty@ttyS0', 'getty@tty1', 'getty-static', 'e2scrub_reap']
 
 /** Each line of input is a script in base64. */
@@ -41,7 +45,7 @@ export class Guest extends DebianMachine {
 
   async build(files: readonly string[]): Promise<void> {
     const root = join(this.#directory, 'root')
-    await installDebian(root, files, PACKAGES)
+    await installDebian(root, files, SYSTEM)
     writeFileSync(join(root, 'etc/fstab'), '/dev/vda / ext4 defaults 0 1\n')
     writeFileSync(join(root, 'usr/local/sbin/agent'), AGENT, { mode: 0o755 })
     writeFileSync(join(root, 'etc/systemd/system/agent.service'), AGENT_UNIT)

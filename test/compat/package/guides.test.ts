@@ -7,7 +7,7 @@ import { sectionOf } from '../../support/docs/sections.ts'
 import { stepsIn } from '../../support/docs/transcripts.ts'
 import { eventually } from '../../support/eventually.ts'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
-import { canBootWith } from './debian.ts'
+import { canBootWith, DEBIAN_13 } from './debian.ts'
 import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
 
 const SLOW = { timeout: 600_000 }
@@ -35,7 +35,7 @@ const keysAt = async (machine: FleetMachine) =>
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('the guides', defineTests)
 
 function defineTests() {
-  const boot = useFleet([PREVIOUS_RELEASE], 'trixie')
+  const boot = useFleet([PREVIOUS_RELEASE], DEBIAN_13)
   const bootCluster = async (release?: string) => {
     const machines = await Promise.all([boot(release), boot(release), boot(release)])
     await formFleet(...machines)

@@ -18,7 +18,7 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('systemd', () => {
   const machine = new Container(directory)
 
   beforeAll(async () => {
-    const { deb } = await buildPackages(join(directory, 'packages'), 'none')
+    const { deb } = await buildPackages()
     await machine.build([deb])
     await machine.start()
     await machine.run('dpkg -i /root/raftcached_*.deb')

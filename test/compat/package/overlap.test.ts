@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { PYTHON } from '../../support/processes.ts'
-import { canBootWith } from './debian.ts'
+import { canBootWith, DEBIAN_13 } from './debian.ts'
 import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
 
 const SLOW = { timeout: 900_000 }
@@ -22,7 +22,7 @@ const NEW_STEPS = STEPS.slice(2)
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('on Debian 13', defineTests)
 
 function defineTests() {
-  const boot = useFleet(['fa9f6ed'], 'trixie')
+  const boot = useFleet(['fa9f6ed'], DEBIAN_13)
   const bootServer = async (release?: string) => {
     const machine = await boot(release)
     await machine.run('raftcached takeover --yes')

@@ -20,7 +20,7 @@ longDescribe('the packages', () => {
   let deb = ''
 
   beforeAll(async () => {
-    const built = await buildPackages(directory, 'gzip')
+    const built = await buildPackages('gzip')
     deb = built.deb
     for (const path of [root, bin]) mkdirSync(path)
     await execute('tar', ['-xf', built.tarball, '-C', root, '--strip-components=1'])

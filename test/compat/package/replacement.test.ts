@@ -11,7 +11,6 @@ import { Bridge } from './network.ts'
 import { Visitors } from './visitors.ts'
 import { buildImage, WebMachine } from './web-machine.ts'
 
-/** Creating and deleting eight Debian file systems takes minutes. */
 const TEST_MS = 1_800_000
 /** Long enough for the stopped members to be removed. */
 const SETTLE = { timeout: 60_000, interval: 1_000 }

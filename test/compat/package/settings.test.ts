@@ -1,6 +1,5 @@
 /** Ordinary edits after a takeover. Each test continues from the state that the previous one has left. */
 import { rmSync } from 'node:fs'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { makeDirectory } from '../../support/processes.ts'
 import { buildPackages } from './build.ts'
@@ -27,7 +26,7 @@ function defineTests() {
   }
 
   beforeAll(async () => {
-    const { deb } = await buildPackages(join(directory, 'packages'), 'none')
+    const { deb } = await buildPackages()
     await machine.build([deb])
     await machine.start()
     await machine.run('dpkg -i /root/raftcached_*.deb; raftcached takeover --yes --keep session:')

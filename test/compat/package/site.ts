@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { makeDirectory } from '../../support/processes.ts'
-import { buildPackages } from './build.ts'
+import { buildPackages, buildReleasedDeb } from './build.ts'
 import type { DebianMachine } from './debian.ts'
 
 const APPLICATION = `[Unit]
@@ -14,10 +14,11 @@ ExecStart=perl /root/application.pl write
 [Install]
 WantedBy=multi-user.target`
 
+/** @param releases The commits whose packages are at hand too. */
 export function useSite<T extends DebianMachine>(
   Machine: new (directory: string) => T,
   sessionCount: number,
-  moreFiles: (directory: string) => Promise<string[]> = async () => [],
+  releases: readonly string[] = [],
 ) {
   const directory = makeDirectory()
   const guest = new Machine(directory)
@@ -57,12 +58,10 @@ export function useSite<T extends DebianMachine>(
   }
 
   beforeAll(async () => {
-    const { deb } = await buildPackages(join(directory, 'packages'), 'none')
-    await guest.build([
-      deb,
-      ...(await moreFiles(directory)),
-      join(import.meta.dirname, 'application.pl'),
-    ])
+    const { deb } = await buildPackages()
+    const files = [deb, join(import.meta.dirname, 'application.pl')]
+    for (const commit of releases) files.push(await buildReleasedDeb(commit))
+    await guest.build(files)
     await guest.start()
     await guest.run(`echo '${APPLICATION}' > /etc/systemd/system/application.service
       echo '-c 2000' >> /etc/memcached.conf

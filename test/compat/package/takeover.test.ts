@@ -4,7 +4,6 @@
  */
 import { describe, expect, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
-import { buildReleasedDeb } from './build.ts'
 import { Container } from './container.ts'
 import { canBootWith } from './debian.ts'
 import { useSite } from './site.ts'
@@ -26,9 +25,7 @@ function defineTests() {
     noteWindow,
     expectSessionsIn,
     expectRefusal,
-  } = useSite(Container, SESSION_COUNT, async (directory) =>
-    HAS_LONG_TESTS ? [await buildReleasedDeb('a38a0b3', directory)] : [],
-  )
+  } = useSite(Container, SESSION_COUNT, HAS_LONG_TESTS ? ['a38a0b3'] : [])
   const addresses = async () =>
     (await propertyOf('raftcached-serve.socket', 'Listen')).replaceAll(' (Stream)', '').split('\n')
   const setAddresses = (line: string) =>

@@ -18,7 +18,7 @@ import { buildImage, WebMachine } from './web-machine.ts'
 const SLOW = { timeout: 600_000 }
 /** Long enough for a dead member to be replaced. */
 const SETTLE_MS = 60_000
-/** Creating five Debian file systems takes minutes, and so does deleting them. */
+/** Building a Debian system can take minutes. */
 const FILE_SYSTEMS_MS = 1_200_000
 const TOKEN_FILE = '/etc/raftcached/cluster.token'
 const ONE_MAY_FAIL = /3 machines, and can survive 1 dead machine.\nNext: .*$/

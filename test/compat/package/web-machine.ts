@@ -5,8 +5,14 @@ import { text } from 'node:stream/consumers'
 import { BridgedMachine } from './bridged-machine.ts'
 import { buildPackages } from './build.ts'
 import { Container } from './container.ts'
-import { execute } from './debian.ts'
+import { execute, type System } from './debian.ts'
 import { installFront, requestPage } from './front.ts'
+
+const SYSTEM: System = {
+  name: 'php',
+  suite: 'bookworm',
+  packages: ['php-cli', 'php-memcached', 'iproute2'],
+}
 
 const FILES = {
   // As in docs/guides/connect-a-client.md.
@@ -26,9 +32,9 @@ WantedBy=multi-user.target`,
 
 export async function buildImage(directory: string): Promise<Container> {
   const image = new Container(directory)
-  const { deb } = await buildPackages(join(directory, 'packages'), 'none')
+  const { deb } = await buildPackages()
   const files = [deb, join(import.meta.dirname, 'site.php')]
-  await image.build(files, ['php-cli', 'php-memcached', 'iproute2'])
+  await image.build(files, SYSTEM)
   for (const [path, lines] of Object.entries(FILES))
     writeFileSync(join(image.root, path), `${lines}\n`)
   await execute('chroot', [image.root, 'systemctl', 'enable', 'site'])
