@@ -1,11 +1,10 @@
 /**
  * Unmodified applications from Debian's packages go through the steps, and the test prints what
- * their users have seen. Each step continues from the previous one. COMPARE=1 adds two columns,
- * about which nothing is promised.
+ * their users have seen. Each step continues from the previous one. With the stock client settings,
+ * only the restarts are checked. COMPARE=1 runs the other steps with those settings too, and adds memcached.
  *
- * Those columns are memcached and the stock client settings. A page may fail only if it meets a closed
- * port, or a connection that `kill -9` has broken. LemonLDAP::NG runs without its local session caches,
- * which would hide the store.
+ * With our settings, a page may fail only if it meets a closed port, or a connection that `kill -9` has
+ * broken. LemonLDAP::NG runs without its local session caches, which would hide the store.
  */
 import { mkdtempSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -41,7 +40,7 @@ const COLUMNS: readonly Column[] = [
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('applications', defineTests)
 
 function defineTests() {
-  const columns = COLUMNS.filter(({ hasOurSettings }) => hasOurSettings || process.env.COMPARE)
+  const columns = COLUMNS.filter(({ server }) => server === 'raftcached' || process.env.COMPARE)
   const cells: Cell[] = []
   let directory: string
   let image: Container
@@ -81,6 +80,7 @@ function defineTests() {
 
     for (const step of STEPS) {
       if (step.needsRaftcached && column.server === 'memcached') continue
+      if (column === STOCK && !step.isRestart && !step.isSetup && !process.env.COMPARE) continue
       test(step.name, SLOW, async ({ onTestFailed }) => {
         onTestFailed(async () => console.log(await site.front.run(SHOW_LOGS)))
         const [outcome, ...experiences] = await site.browseDuring(() => step.run(site))
@@ -88,6 +88,7 @@ function defineTests() {
           const cell = { column, step, ...outcome, ...experience }
           cells.push(cell)
           if (column.hasOurSettings) expectPromises(cell)
+          else if (column === STOCK && step.isRestart) expectNoFault(cell)
         }
       })
     }
@@ -110,6 +111,11 @@ async function outlastsPause(site: Site, application: Application): Promise<bool
   const isLoggedIn = await application.isLoggedIn(browser).catch(() => false)
   await resumed
   return isLoggedIn
+}
+
+function expectNoFault({ application: { name }, browsing, idle }: Cell): void {
+  const faults = [...browsing, idle].filter(({ result }) => result !== 'good')
+  expect.soft(faults, `the users of ${name}`).toEqual([])
 }
 
 function expectPromises(cell: Cell): void {

@@ -28,18 +28,22 @@ export interface Outcome {
 export interface Step {
   readonly name: string
   readonly needsRaftcached?: boolean
+  /** Whether no user may notice the step, even with the stock client settings. */
+  readonly isRestart?: boolean
+  /** Whether the later steps depend on this step. */
+  readonly isSetup?: boolean
   run(site: Site): Promise<Outcome>
 }
 
 export const STEPS: readonly Step[] = [
-  { name: 'Takeover', needsRaftcached: true, run: takeOver },
-  { name: `${RESTART_COUNT} restarts`, run: restart },
+  { name: 'Takeover', needsRaftcached: true, isSetup: true, run: takeOver },
+  { name: `${RESTART_COUNT} restarts`, isRestart: true, run: restart },
   { name: '`kill -9`', run: killServer },
   { name: 'Stop, revocation and start', run: revokeWhileStopped },
   { name: 'Flush and single logout', run: flushAndLogOut },
   { name: 'Full memory', run: fillMemory },
-  { name: 'Growth to three machines', needsRaftcached: true, run: grow },
-  { name: 'Rolling restart', needsRaftcached: true, run: restartEach },
+  { name: 'Growth to three machines', needsRaftcached: true, isSetup: true, run: grow },
+  { name: 'Rolling restart', needsRaftcached: true, isRestart: true, run: restartEach },
   { name: 'Dead leader', run: killLeader },
 ]
 

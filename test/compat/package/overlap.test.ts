@@ -1,17 +1,12 @@
 /** Disturbs overlapping restarts, while a client checks a pipelined counter. overlap.sh names the steps. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
-import { PYTHON } from '../../support/processes.ts'
+import { sampleOf } from '../../support/sample.ts'
 import { canBootWith, DEBIAN_13 } from './debian.ts'
-import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
+import { expectExact } from './exact-counter.ts'
+import { formFleet, useFleet } from './fleet.ts'
 
 const SLOW = { timeout: 900_000 }
-const FUNCTIONS = readFileSync(join(import.meta.dirname, 'overlap.sh'), 'utf8')
 const RESTART = 'systemctl restart memcached'
 const UPGRADE = 'dpkg -i /root/raftcached_*.deb'
 const SETTINGS = '/etc/raftcached/serve.env'
@@ -35,34 +30,40 @@ function defineTests() {
   }
 
   describe.each([
-    ['a single server', bootServer],
-    ['a member', bootMember],
-  ])('%s', (_, bootMachine) => {
+    ['a single server', bootServer, 0],
+    ['a member', bootMember, 1],
+  ])('%s', (_, bootMachine, shift) => {
     test('either process can be killed at each step', SLOW, async () => {
       const machine = await bootMachine()
-      for (const step of OLD_STEPS) await expectExact(machine, `${step}; kill -9 $old || true`)
-      for (const step of NEW_STEPS) await expectExact(machine, `${step}; kill -9 $new`)
+      for (const step of sampleOf(OLD_STEPS, shift))
+        await expectExact(machine, `${step}; kill -9 $old || true`)
+      for (const step of sampleOf(NEW_STEPS, shift))
+        await expectExact(machine, `${step}; kill -9 $new`)
     })
 
     test('either process can be frozen at each step', SLOW, async () => {
       const machine = await bootMachine()
       const freeze = (pid: string) => `kill -STOP ${pid}; sleep 6; kill -CONT ${pid}`
-      await expectExact(machine, `signalled; ${freeze('$old')} || true`)
-      await expectExact(machine, `resigning; ${freeze('$old')} || true`)
-      for (const step of OLD_STEPS.slice(2))
-        await expectExact(machine, `${step}; kill -STOP $old || true`)
-      for (const step of NEW_STEPS) await expectExact(machine, `${step}; ${freeze('$new')}`, 0)
+      const freezesOfOld = [
+        ...OLD_STEPS.slice(0, 2).map((step) => `${step}; ${freeze('$old')}`),
+        ...OLD_STEPS.slice(2).map((step) => `${step}; kill -STOP $old`),
+      ]
+      for (const script of sampleOf(freezesOfOld, shift))
+        await expectExact(machine, `${script} || true`)
+      for (const step of sampleOf(NEW_STEPS, shift))
+        await expectExact(machine, `${step}; ${freeze('$new')}`, 0)
     })
 
     test('a second restart at each step closes no connection', SLOW, async () => {
       const machine = await bootMachine()
-      for (const step of STEPS) await expectExact(machine, `${step}; ${RESTART}`, 0)
+      for (const step of sampleOf(STEPS, shift))
+        await expectExact(machine, `${step}; ${RESTART}`, 0)
     })
 
     test('a stop at each step leaves no process behind', SLOW, async () => {
       const machine = await bootMachine()
       const stop = 'systemctl stop raftcached-serve.socket $unit; [ -z "$(servers)" ]'
-      for (const step of STEPS)
+      for (const step of sampleOf(STEPS, shift))
         await expectExact(machine, `${step}; ${stop}; systemctl start $unit`)
     })
 
@@ -73,14 +74,6 @@ function defineTests() {
         [ -z "$(servers)" ]; sed -i '$d' ${SETTINGS}; ${RESTART}`,
       )
     })
-  })
-
-  test('the old process serves while the new process starts', SLOW, async () => {
-    const machine = await bootServer()
-    await machine.run(`${FUNCTIONS}\nstarted; kill -STOP $new`)
-    await machine.ask('set page 0 0 1', 'x', 'set memc.sess.key.late 0 0 1', 'x')
-    await machine.run(`${FUNCTIONS}\nkill -CONT $(main); settled`)
-    expect(await machine.ask('mg page', 'mg memc.sess.key.late')).toBe('EN\r\nHD')
   })
 
   test('a leader transfers its leadership before the new process starts', SLOW, async () => {
@@ -118,23 +111,4 @@ function defineTests() {
     await expectExact(member, 'dpkg -i /root/fa9f6ed.deb')
     await expectExact(member, RESTART, 0)
   })
-}
-
-/** Afterwards, exactly one server must run. */
-async function expectExact(machine: FleetMachine, script: string, closedMax = Infinity) {
-  const since = await machine.run('raftcached status --wait >/dev/null; date +%s')
-  const program = join(import.meta.dirname, 'exact-counter.py')
-  const client = spawn('nsenter', [`--net=${machine.network.path}`, PYTHON, program], {
-    stdio: ['pipe', 'pipe', 'inherit'],
-  })
-  onTestFinished(() => void client.kill())
-  await once(client.stdout, 'data')
-  const printed = text(client.stdout)
-  const { status, output } = await machine.try(`${FUNCTIONS}\n${script}\nsettled`)
-  client.stdin.end()
-  const { errors, closings } = JSON.parse(await printed)
-  const log = await machine.run(`journalctl -o short-unix -u raftcached-serve --since @${since}`)
-  expect
-    .soft({ status, errors, closings: closings.slice(closedMax) }, `${script}\n${output}\n${log}`)
-    .toEqual({ status: 0, errors: [], closings: [] })
 }

@@ -1,0 +1,30 @@
+/** An undisturbed overlapping restart, on a machine with systemd and the .deb. CI runs this. */
+import { describe, expect, test } from 'vitest'
+import { canBootWith, DEBIAN_13 } from './debian.ts'
+import { expectExact, FUNCTIONS } from './exact-counter.ts'
+import { useFleet } from './fleet.ts'
+
+describe.skipIf(!canBootWith('systemd-nspawn'))('on Debian 13', { timeout: 900_000 }, () => {
+  const boot = useFleet([], DEBIAN_13)
+  const bootServer = async () => {
+    const machine = await boot()
+    await machine.run('raftcached takeover --yes')
+    return machine
+  }
+
+  test('a restart overlaps, closes no connection and loses no increment', async () => {
+    const machine = await bootServer()
+    await expectExact(machine, 'systemctl restart memcached', 0)
+    const log = await machine.run('journalctl --unit raftcached-serve')
+    expect(log).toContain('restarting: serving until')
+    await machine.expectSessions('raftcached', [machine])
+  })
+
+  test('the old process serves while the new process starts', async () => {
+    const machine = await bootServer()
+    await machine.run(`${FUNCTIONS}\nstarted; kill -STOP $new`)
+    await machine.ask('set page 0 0 1', 'x', 'set memc.sess.key.late 0 0 1', 'x')
+    await machine.run(`${FUNCTIONS}\nkill -CONT $(main); settled`)
+    expect(await machine.ask('mg page', 'mg memc.sess.key.late')).toBe('EN\r\nHD')
+  })
+})
