@@ -1,6 +1,6 @@
 import { dirname, join, relative } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
-import { filesOf, GUEST_FILE, runsAlone } from './test/suites.ts'
+import { filesOf, runsAlone } from './test/suites.ts'
 import { COMPILER_FLAGS } from './test/support/runner/compiler-flags.ts'
 import { NO_EMPTY_RUN } from './test/support/runner/no-empty-run.ts'
 import { NO_SKIPS } from './test/support/runner/no-skips.ts'
@@ -28,8 +28,8 @@ const BUILT: Plugin = {
 /** Clusters are waited for half the time: three files at once keep two cores busy. */
 const WORKERS = 3
 
-const { SUITE, ALL, LONG, CI, PARTS, WITHOUT_GUEST } = process.env
-const FILES = filesOf(SUITE).filter((file) => !WITHOUT_GUEST || file !== GUEST_FILE)
+const { SUITE, ALL, LONG, CI, TIMES } = process.env
+const FILES = filesOf(SUITE)
 const isAlone = (file: string): boolean => runsAlone(file, Boolean(ALL || LONG))
 const isSlowRun = Boolean(SUITE || ALL || LONG)
 
@@ -61,7 +61,7 @@ export default defineConfig({
       'default',
       NO_EMPTY_RUN,
       ...(CI ? [NO_SKIPS] : []),
-      ...(isSlowRun ? [new ProgressReporter(Number(PARTS ?? 1))] : []),
+      ...(isSlowRun ? [new ProgressReporter(TIMES)] : []),
     ],
     sequence: { sequencer: SlowFirstSequencer },
     projects: [

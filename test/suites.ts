@@ -83,6 +83,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'e2e/startup',
     'integration/start-watch',
     'compat/package/join',
+    'compat/package/restart',
     'integration/server/memcached/handover',
     'integration/server/snapshots/preload',
     'integration/io/connection-queues',
@@ -97,11 +98,11 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   simulator: ['simulation/planted-bugs', 'simulation/summary', 'simulation/plans'],
 }
 
-/** These start before the other files. */
-export const SMALL_BUT_SLOW: readonly string[] = [
-  'test/compat/package/join.test.ts',
-  'test/integration/server/power-cut.test.ts',
-]
+/**
+ * Files and directories that never wait in real time, so that they pass with any share of the CPU.
+ * The release gate runs them in the background.
+ */
+export const COMPUTING: readonly string[] = ['test/simulation/']
 
 /**
  * Files and directories that measure time, depend on the timeouts of other programs, or take both
@@ -129,12 +130,6 @@ export const ALONE: readonly string[] = [
 ]
 
 /**
- * The emulated guest needs most of a core for a long time, but measures nothing. The release gate
- * runs it beside the planted bugs, instead of among the other files.
- */
-export const GUEST_FILE = 'test/compat/package/power-cut.test.ts'
-
-/**
  * These run alone if they include their long tests. A fleet of machines takes both cores, so that
  * servers can miss their timeouts, in the fleet and in the tests beside it.
  */
@@ -153,6 +148,10 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/e2e/membership.test.ts',
   'test/e2e/resharding.test.ts',
 ]
+
+export function onlyComputes(file: string): boolean {
+  return COMPUTING.some((path) => file.startsWith(path))
+}
 
 export function runsAlone(file: string, hasLongTests: boolean): boolean {
   return [...ALONE, ...(hasLongTests ? ALONE_IF_LONG : [])].some((path) => file.startsWith(path))

@@ -3,11 +3,14 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { ALONE, ALONE_IF_LONG, filesOf } from '../suites.ts'
+import { ALONE, ALONE_IF_LONG, COMPUTING, filesOf, onlyComputes, runsAlone } from '../suites.ts'
+import { buildOnce } from '../support/artifacts.ts'
 import { testDirectory } from '../support/directories.ts'
 import { ROOT } from '../support/root.ts'
 import { unlessHung } from '../support/runner/hang-guard.ts'
 import { orphanedTests } from '../support/runner/orphans.ts'
+import { divideByTime } from '../support/runner/times.ts'
+import { sampleAt } from '../support/sample.ts'
 
 test('every test file belongs to a suite', () => {
   expect(orphanedTests(ROOT)).toEqual([])
@@ -24,18 +27,45 @@ test('a test file outside the suites, or with another extension, is found', () =
 })
 
 test('the files that test/suites.ts names exist', () => {
-  const paths = [...filesOf('ci'), ...ALONE, ...ALONE_IF_LONG]
+  const paths = [...filesOf('ci'), ...ALONE, ...ALONE_IF_LONG, ...COMPUTING]
   expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([])
 })
 
-test('no simulated test sets a timeout in real time', () => {
-  const directory = join(ROOT, 'test', 'simulation')
-  const timed = readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.ts'))
-    .filter((name) =>
-      /\btimeout: \w|^\}, [\d_]+\)/m.test(readFileSync(join(directory, name), 'utf8')),
-    )
-  expect(timed).toEqual([])
+test('no test that runs in the background sets a timeout in real time, or runs alone', () => {
+  const files = filesOf(undefined).filter(onlyComputes)
+  const hasTimeout = (file: string) =>
+    /\btimeout: \w|^\}, [\d_]+\)/m.test(readFileSync(join(ROOT, file), 'utf8'))
+  expect(files.filter((file) => hasTimeout(file) || runsAlone(file, true))).toEqual([])
+})
+
+test('the parts of the gate have every file once, and equal times', () => {
+  const seconds: Record<string, number> = { a: 1, b: 2, c: 3, d: 4, e: 10 }
+  const parts = divideByTime(Object.keys(seconds), 2, (file) => seconds[file] ?? 0)
+  expect(parts).toEqual([['e'], ['d', 'c', 'b', 'a']])
+  const files = filesOf(undefined)
+  expect(divideByTime(files, 4).flat().sort()).toEqual(files.sort())
+})
+
+test.each([1, 2, 3, 7])(
+  'three releases cover a matrix of %i rows, each with a sample',
+  (length) => {
+    const rows = Array.from({ length }, (_, at) => at)
+    const samples = ['0.8.0', '0.9.0', '0.9.1-rc.1'].map((version) => sampleAt(version, rows))
+    for (const sample of samples) expect(sample).not.toEqual([])
+    expect(new Set(samples.flat())).toEqual(new Set(rows))
+  },
+)
+
+test('an artifact is built once, and again only after a failed build', async () => {
+  let count = 0
+  const build = async (directory: string) => {
+    await nextTurn()
+    writeFileSync(join(directory, `${++count}`), '')
+    if (count === 1) throw new Error('the first build fails')
+  }
+  await expect(buildOnce('counted', build)).rejects.toThrow('the first build fails')
+  const directories = await Promise.all([buildOnce('counted', build), buildOnce('counted', build)])
+  expect(directories.map((directory) => readdirSync(directory))).toEqual([['2'], ['2']])
 })
 
 test('the default limit ends a test that waits, but not a test that computes for as long', async () => {

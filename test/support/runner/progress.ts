@@ -1,25 +1,28 @@
 /** Prints how far a long run has come, and at its end the slowest files. */
+import { appendFileSync } from 'node:fs'
 import type { Reporter, TestCase, TestModule } from 'vitest/node'
+import { onlyComputes } from '../../suites.ts'
+import { describeTimes } from './times.ts'
 
 const PROGRESS_EVERY_MS = 30_000
 const SLOWEST_COUNT = 20
 
 export class ProgressReporter implements Reporter {
-  readonly #shardCount: number
+  readonly #timesPath: string | undefined
   #fileCount = 0
   #doneCount = 0
   #failedCount = 0
   readonly #running = new Set<string>()
   #timer: NodeJS.Timeout | undefined
 
-  /** @param shardCount The number of parts into which `--shard` divides the files. */
-  constructor(shardCount = 1) {
-    this.#shardCount = shardCount
+  /** @param timesPath A file that gets a line with the time of each test file. */
+  constructor(timesPath?: string) {
+    this.#timesPath = timesPath
   }
 
   onTestRunStart(files: readonly unknown[]): void {
     const startMs = performance.now()
-    this.#fileCount = Math.ceil(files.length / this.#shardCount)
+    this.#fileCount = files.length
     this.#timer = setInterval(() => {
       const minutes = ((performance.now() - startMs) / 60_000).toFixed(1)
       const counts = `${this.#doneCount} of ${this.#fileCount} files, ${this.#failedCount} failed`
@@ -43,17 +46,19 @@ export class ProgressReporter implements Reporter {
     this.#running.delete(module.relativeModuleId)
     this.#doneCount++
     if (!module.ok()) this.#failedCount++
+    if (this.#timesPath) appendFileSync(this.#timesPath, `${JSON.stringify(timeOf(module))}\n`)
   }
 
   onTestRunEnd(modules: readonly TestModule[]): void {
     clearInterval(this.#timer)
-    const lines = modules
-      .map((module) => ({ module, seconds: module.diagnostic().duration / 1000 }))
-      .sort((a, b) => b.seconds - a.seconds)
-      .slice(0, SLOWEST_COUNT)
-      .map(
-        ({ module, seconds }) => `${seconds.toFixed().padStart(6)} s  ${module.relativeModuleId}`,
-      )
+    const lines = describeTimes(Object.fromEntries(modules.map(timeOf))).slice(0, SLOWEST_COUNT)
     console.log(['The slowest files:', ...lines].join('\n'))
   }
+}
+
+/** The duration of pure computation depends on the other processes, so its CPU time counts. */
+function timeOf(module: TestModule): [file: string, seconds: number] {
+  const file = module.relativeModuleId
+  const { cpuSeconds = 0 } = module.meta()
+  return [file, onlyComputes(file) ? cpuSeconds : module.diagnostic().duration / 1000]
 }

@@ -1,12 +1,13 @@
 /** vitest starts the largest files first, so a small but slow file would run at the end, alone. */
+import { relative } from 'node:path'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { SMALL_BUT_SLOW } from '../../suites.ts'
+import { ROOT } from '../root.ts'
+import { recordedSeconds } from './times.ts'
 
 export class SlowFirstSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const sorted = await super.sort(files)
-    const isSlow = ({ moduleId }: TestSpecification): boolean =>
-      SMALL_BUT_SLOW.some((path) => moduleId.endsWith(path))
-    return [...sorted.filter(isSlow), ...sorted.filter((file) => !isSlow(file))]
+    const secondsOf = ({ moduleId }: TestSpecification): number =>
+      recordedSeconds(relative(ROOT, moduleId))
+    return (await super.sort(files)).sort((a, b) => secondsOf(b) - secondsOf(a))
   }
 }
