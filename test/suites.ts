@@ -102,11 +102,17 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
  * Files and directories that never wait in real time, so that they pass with any share of the CPU.
  * The release gate runs them in the background.
  */
-export const COMPUTING: readonly string[] = ['test/simulation/']
+export const COMPUTING: readonly string[] = [
+  'test/simulation/',
+  'test/integration/server/keystore/',
+  'test/integration/server/log/',
+  'test/integration/server/power-cut.test.ts',
+  'test/integration/server/shards/',
+]
 
 /**
  * Files and directories that measure time, depend on the timeouts of other programs, or take both
- * cores themselves.
+ * cores themselves. The release gate gives each a CPU group instead, and runs two at a time.
  */
 export const ALONE: readonly string[] = [
   'test/e2e/clients.test.ts',
@@ -128,6 +134,9 @@ export const ALONE: readonly string[] = [
   'test/stress/',
   'test/unit/io/',
 ]
+
+/** The emulated guest needs a whole core, so the release gate runs it before the other files that run alone. */
+export const GUEST_FILE = 'test/compat/package/power-cut.test.ts'
 
 /**
  * These run alone if they include their long tests. A fleet of machines takes both cores, so that

@@ -2,9 +2,11 @@
 import { createServer } from 'node:net'
 
 /** Concurrent test files get separate ranges, because the ports of a stopped server look free. */
-const PORT_RANGES = 3
-const PORT_RANGE = 7_000
-const FIRST_PORT = 10_000 + PORT_RANGE * (Number(process.env.VITEST_POOL_ID ?? 1) % PORT_RANGES)
+const PORT_RANGES = 4
+const PORT_RANGE = 5_500
+/** The release gate runs several processes of vitest, and numbers their workers from FIRST_WORKER. */
+const WORKER = Number(process.env.FIRST_WORKER ?? 0) + Number(process.env.VITEST_POOL_ID ?? 1)
+const FIRST_PORT = 10_000 + PORT_RANGE * (WORKER % PORT_RANGES)
 /** Left free after each block, for processes that derive further ports from theirs. */
 const PORTS_BETWEEN = 32
 
