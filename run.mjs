@@ -47,6 +47,7 @@ const SCRIPTS = {
     differential: compiled('compare replies with memcached', 'test/compat/differential/main'),
     torture: compiled('inject faults into real processes', 'test/stress/torture/main'),
     fuzz: compiled('send mutated requests and messages', 'test/stress/fuzz/main', ['--expose-gc']),
+    guards: compiled('list the guards that no test notices', 'test/guards/main'),
   },
   bench: {
     main: compiled('throughput and latency, compared with other stores', 'bench/main'),
