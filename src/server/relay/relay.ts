@@ -3,7 +3,7 @@
  * the start of the process until its own replica has caught up once. The connections stay here, with
  * their logins, permissions and limits. See docs/internals/design/token-clusters.md.
  *
- * Invariants:
+ * Invariants, which `write` asserts:
  *
  * - A write is sent once, so it takes effect at most once.
  * - A connection has writes in flight in only one place: at one target, or at this server's replica.
@@ -13,6 +13,7 @@ import type { PeerTransport } from '../../auth/peer-transport.ts'
 import { type Address, addressText, type Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { peerAddressOf } from '../../protocol/cluster/token.ts'
+import { violated } from '../../protocol/invariant.ts'
 import { memberOf, voterCount } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
@@ -43,6 +44,12 @@ export interface MemberRelayOptions {
 /** Where a request is executed, unless it has to wait. */
 export type RequestRoute = 'relay' | 'replica' | 'wait'
 
+/** A connection's relayed writes that are in flight. */
+interface Writer {
+  readonly link: RelayLink
+  readonly waiters: Set<Waiter>
+}
+
 export class MemberRelay {
   readonly reads: RelayedReads
   /** The last report of any target. */
@@ -53,7 +60,7 @@ export class MemberRelay {
   /** By address. All members get a tunnel, so that they know that this server is loading. */
   readonly #links = new Map<string, RelayLink>()
   /** The connections that have relayed writes in flight. */
-  readonly #writers = new Map<ClientState, { readonly link: RelayLink; count: number }>()
+  readonly #writers = new Map<ClientState, Writer>()
   #target: RelayLink | null = null
   /** What the target had applied when the replica began to keep up. */
   #goalIndex: number | null = null
@@ -92,17 +99,29 @@ export class MemberRelay {
   /** Requires the route `relay`. @param command Valid only during the call. */
   write(command: Buffer, waiter: Waiter): void {
     const { client } = waiter
-    const writer = this.#writers.get(client) ?? { link: this.#target as RelayLink, count: 0 }
-    this.#writers.set(client, writer)
-    writer.count++
-    writer.link.write(command, (outcome) => {
+    const link = this.#target
+    const writer = this.#writers.get(client)
+    const waiters = writer?.waiters ?? new Set()
+    if (!link) violated('a write is relayed without a target', { relayedCount: waiters.size })
+    if (waiters.has(waiter)) violated('a write is relayed twice', { relayedCount: waiters.size })
+    if ((writer && writer.link !== link) || client.openCount > 0)
+      violated('a connection has writes in flight in two places', {
+        relayedCount: waiters.size,
+        openCount: client.openCount,
+      })
+    if (client.isOrderLost)
+      violated('a write is relayed after an unknown outcome', { relayedCount: waiters.size })
+    if (!writer) this.#writers.set(client, { link, waiters })
+    waiters.add(waiter)
+    link.write(command, (outcome) => {
       if (outcome.kind === 'unknown') client.loseOrder()
       // While the write still counts, the writes that `done` starts queue behind those that wait.
       waiter.done(outcome)
-      if (--writer.count > 0) return
+      waiters.delete(waiter)
+      if (waiters.size > 0) return
       this.#writers.delete(client)
       this.reads.askSoon()
-      if (writer.link !== this.#target) this.#options.onChange()
+      if (link !== this.#target) this.#options.onChange()
     })
   }
 

@@ -52,6 +52,12 @@ export class ManualTimers implements Timers {
     return true
   }
 
+  /** Like `advance`, but fires each timer at its own time, and also those that are set meanwhile. */
+  pass(ms = 0): void {
+    const untilMs = this.nowMs + ms
+    while (this.fireNext(untilMs));
+  }
+
   /** Advances the clock and fires the timers that are due. */
   advance(ms: number): void {
     this.nowMs += ms
