@@ -19,7 +19,7 @@ import { offlineIo } from '../io/offline-io.ts'
 import { seededRandom } from '../random.ts'
 
 export const IDS = ['a', 'b', 'c']
-const CLUSTER = 'cluster-1'
+export const CLUSTER = 'cluster-1'
 export const DATA = 'data'
 export const GROUP = `${DATA}/groups/0`
 const STEP_MS = 10

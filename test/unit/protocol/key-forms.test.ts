@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest'
 import { parseForms, parseSuffixes, prefixWarnings } from '../../../src/options/prefixes.ts'
+import { whyNoList } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { KeyForm } from '../../../src/protocol/key-forms.ts'
 import { mustSurvive } from '../../../src/protocol/possible-sessions.ts'
 import { EvictionRule } from '../../../src/server/keystore/evictable.ts'
+import { PINNED } from '../../../src/server/keystore/item.ts'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { PROGRAMS } from '../../support/session-samples.ts'
 
@@ -30,6 +32,24 @@ test.each([
   expect(kept.filter((key) => rule.allowsKey(key))).toEqual([])
   expect(cached.filter((key) => !rule.allowsKey(key))).toEqual([])
   expect(rule.allowsKey(KeyForm.parse(form)?.example ?? '')).toBe(false)
+  expect([...kept, ...cached].filter((key) => KeyForm.parse(form)?.matches(key))).toEqual(kept)
+})
+
+test('the bytes that follow a key do not complete its ID', () => {
+  const form = new KeyForm('', 'tomcat', 32)
+  const bytes = Buffer.from(`${TOMCAT}.a`)
+  expect([31, 32].map((length) => form.matchesBytes(bytes, 0, length))).toEqual([false, true])
+})
+
+test('a pinned item, and a key outside the evicted prefixes, are kept without a form', () => {
+  const rule = new EvictionRule({ evict: ['page:'], keep: [], keepId: ['{hex:32}'] })
+  const allowed = [rule.allowsKey('page:1'), rule.allowsKey('page:1', PINNED), rule.allowsKey('a')]
+  expect(allowed).toEqual([true, false, false])
+})
+
+test('only the list of suffixes refuses the word all', () => {
+  expect([whyNoList('keep', ['all']), whyNoList('exceptSuffix', [':lock'])]).toEqual([null, null])
+  expect(whyNoList('exceptSuffix', ['all'])).toContain('is no suffix')
 })
 
 test.each(PROGRAMS)('$form misses no ID of $software', ({ form, key }) => {
