@@ -34,7 +34,9 @@ function describe(error: unknown): string {
     case 'EEXIST':
       return path ? `${path} is not a directory: choose another path` : error.message
   }
+  // The code of a DOMException or of a failed child process is a number.
+  const isOfNode = String(code).startsWith('ERR_')
   // Node's own errors put details on additional lines.
-  const [first = ''] = code?.startsWith('ERR_') ? error.message.split('\n') : [error.message]
+  const [first = ''] = isOfNode ? error.message.split('\n') : [error.message]
   return first
 }

@@ -30,6 +30,11 @@ test.each([
   if (flag !== '--client-memory') expect(['0', '64b', '1k'].map(parse)).toEqual([0, 64, 1024])
 })
 
+test('an error with a numeric code is explained by its message', () => {
+  expect(explain(Object.assign(new Error('Command failed'), { code: 1 }))).toBe('Command failed')
+  expect(explain(new DOMException('too late', 'TimeoutError'))).toBe('too late')
+})
+
 test('an error is one line, with untrusted text escaped exactly once', () => {
   const path = 'a\nb\x1b[2J\u202e'
   expect(explain(new Error(`${path} is not there`))).toBe(
