@@ -153,7 +153,7 @@ function entryOf(setting: Setting): Entry {
   const { request, stat, isSize, canonical, rule, describe, since, defaultWord } = setting
   const change: Entry['change'] = async (cluster, [text = '', ...more], { timeout, isPatient }) => {
     if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
-    const word = canonical(isSize ? String(parseItemSize(text)) : text)
+    const word = canonical(isSize ? String(parseItemSize(text)) : text.toLowerCase())
     if (word === null) throw new Error(rule)
     if (!isPatient) await assertRunning(cluster)
     await changeAllShards(cluster, withEndMarker(`${request} ${word}`), timeout, printProgress)

@@ -311,3 +311,16 @@ test('servers that bootstrap a cluster give it their options, and later starts c
   await flush(port)
   expect(await missingItems(port, ALL)).toEqual(PAGES)
 })
+
+test('the word of a setting may have capital letters', async () => {
+  const served = await prepareStandalone()
+  await served.start('--keep', 'session:', '--when-full', 'evict')
+  for (const change of ['when-full REFUSE', 'reads Lease', 'cache-mode ON', 'growth OFF'])
+    await store(served.port, `config ${change}`)
+  expect(await served.stats('settings')).toMatchObject({
+    when_full: 'refuse',
+    read_mode: 'lease',
+    cache_mode: 'on',
+    growth: 'off',
+  })
+})
