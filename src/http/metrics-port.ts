@@ -1,5 +1,6 @@
 /** The port of `--metrics-address`, which other machines may reach, because no route leads to an item. */
 import { explain } from '../admin/explain.ts'
+import { isNotLocal } from '../io/addresses.ts'
 import type { Timer } from '../io/io.ts'
 import { addressText } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
@@ -28,10 +29,10 @@ export class MetricsPort {
   }
 
   async #open(): Promise<HttpFront | null> {
-    const { address, timers } = this.#options
+    const { timers } = this.#options
     try {
-      const front = await HttpFront.start(this.#options)
-      this.#logger.info({}, `metrics at ${addressText(address)}`)
+      const front = await this.#listen()
+      this.#logger.info({}, `metrics at ${addressText(front.address)}`)
       return front
     } catch (error) {
       if (this.#isStopped) return null
@@ -45,6 +46,15 @@ export class MetricsPort {
       })
       return null
     }
+  }
+
+  /** A socket on `::` accepts IPv4 too, but a host without IPv6 cannot open it. */
+  #listen(): Promise<HttpFront> {
+    const { host, port } = this.#options.address
+    return HttpFront.start(this.#options).catch((error) => {
+      if (host !== '::' || !isNotLocal(error)) throw error
+      return HttpFront.start({ ...this.#options, address: { host: '0.0.0.0', port } })
+    })
   }
 
   async stop(): Promise<void> {

@@ -8,6 +8,10 @@ import { clearTimeout, monotonicMs, setTimeout } from './real-time.ts'
 /** The errors of binding an address that this machine does not have. */
 const NOT_LOCAL = ['EADDRNOTAVAIL', 'EAFNOSUPPORT']
 
+export function isNotLocal(error: unknown): boolean {
+  return NOT_LOCAL.includes((error as NodeJS.ErrnoException).code ?? '')
+}
+
 const hostAddresses = new HostAddresses({
   monotonicMs,
   after(delayMs, fn) {
@@ -64,7 +68,7 @@ export async function bindEachFamily<T extends { close(): unknown }>(
     try {
       sockets.push(await bind(local))
     } catch (error) {
-      if (NOT_LOCAL.includes((error as NodeJS.ErrnoException).code ?? '')) skipped ??= error
+      if (isNotLocal(error)) skipped ??= error
       else {
         for (const socket of sockets) socket.close()
         throw error

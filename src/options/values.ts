@@ -40,9 +40,9 @@ export function parseAddress(text: string): Address {
   return { host: address.host, port: parsePort(address.port) }
 }
 
-/** Like `parseAddress`, but `:PORT` means all IPv4 interfaces, as exporters for Prometheus write it. */
+/** Like `parseAddress`, but `:PORT` means all interfaces, as exporters for Prometheus write it. */
 export function parseListenAddress(text: string): Address {
-  return parseAddress(text.trim().replace(/^(?=:\d+$)/, '0.0.0.0'))
+  return parseAddress(text.trim().replace(/^(?=:\d+$)/, '[::]'))
 }
 
 export function parseAddresses(text: string): Address[] {

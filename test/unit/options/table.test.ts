@@ -141,7 +141,7 @@ test('a choice may have capital letters, and the address for metrics may lack it
   const variables = { RAFTCACHED_WHEN_FULL: 'EVICT', RAFTCACHED_METRICS_ADDRESS: ':9150' }
   expect(parseServeOptions(variables)).toMatchObject({
     whenFull: 'evict',
-    metricsAddress: { host: '0.0.0.0', port: 9150 },
+    metricsAddress: { host: '::', port: 9150 },
   })
   expect(() => parseServeOptions({ RAFTCACHED_WHEN_FULL: 'EVIC' })).toThrow('Allowed choices')
 })
