@@ -48,6 +48,32 @@ test('--check validates beside a running server, and creates nothing', async () 
   for (const flags of bad) expect((await check(...flags)).code, `${flags}`).toBe(1)
 })
 
+test("--check refuses an address for metrics or HTTP that is one of the server's own", async () => {
+  const env = { ...process.env, RAFTCACHED_HPORT: undefined }
+  const check = (flags: string) =>
+    tryCli('store', ['serve', '--check', ...flags.split(' ')], { env })
+  const member = '--join 127.0.0.1:5001 --sport 6001'
+  for (const [flags, taken] of [
+    ['--metrics-address :11211', 'clients'],
+    ['--metrics-address localhost:11211', 'clients'],
+    ['-l 0.0.0.0 --metrics-address 127.0.0.1:11211', 'clients'],
+    ['--metrics-address 0.0.0.0:12211', 'HTTP'],
+    ['--hport 9150 --metrics-address :9150', 'HTTP'],
+    [`${member} --metrics-address :6001`, 'peers'],
+    ['--hip 0.0.0.0 --hport 11211', 'clients'],
+    [`${member} --hport 6001`, 'peers'],
+  ] as const) {
+    const stderr = expect.stringContaining(`is the port for ${taken}: choose another`)
+    expect(await check(flags), flags).toMatchObject({ code: 1, stderr })
+  }
+  for (const flags of [
+    '--metrics-address 127.0.0.2:11211',
+    '--hport 0 --metrics-address :12211',
+    '--sport 6001 --metrics-address :6001',
+  ])
+    expect(await check(flags), flags).toMatchObject({ code: 0 })
+})
+
 test('with --sysexits a bad setting exits with 78, and a port that is in use with 1', async () => {
   const bad = [
     served.args('-I', '32m'),

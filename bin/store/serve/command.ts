@@ -29,6 +29,7 @@ import { serveEndpoints } from './endpoints.ts'
 import type { ResolvedFlags } from './flags.ts'
 import { assertCompatible, assertHttpPort, isClustered, resolveFlags } from './flags.ts'
 import { addHelp } from './help.ts'
+import { assertDistinctPorts } from './own-ports.ts'
 import { Predecessor } from './predecessor.ts'
 import { becomeUser, isRoot, reportingStart, startInBackground, writePidFile } from './process.ts'
 import { Restart } from './restart.ts'
@@ -67,7 +68,7 @@ function run(command: Command): Promise<void> {
 async function check(flags: ResolvedFlags): Promise<void> {
   assertCompatible(flags)
   const listen = tcpAddresses(flags)
-  assertHttpPort(flags, listen)
+  await assertDistinctPorts(flags, listen)
   await assertLocal(listen)
   if (flags.socket !== undefined) assertSocketPath(flags.socket)
   if (flags.data !== undefined) await io.disk.list(resolve(flags.data))
