@@ -1,17 +1,11 @@
 /** Tells the user of a command without an address what runs on this machine instead of raftcached. */
-import { existsSync } from 'node:fs'
 import { addressText, type Io } from '../../src/io/io.ts'
 import { STANDALONE } from '../../src/options/defaults.ts'
-import { isMemcached, isRefused } from './standalone.ts'
-
-/** The links that enable the units of a dedicated cluster. */
-const DEDICATED_UNITS = ['raftcached', 'raftcached-lb', 'raftcached-proxy'].map(
-  (name) => `/etc/systemd/system/multi-user.target.wants/${name}.service`,
-)
+import { isInDedicatedCluster, isMemcached, isRefused } from './standalone.ts'
 
 /** @returns null in a dedicated cluster, whose operator needs the error about the load balancer. */
 export async function whyNoServer(io: Io): Promise<string | null> {
-  if (DEDICATED_UNITS.some((path) => existsSync(path))) return null
+  if (isInDedicatedCluster()) return null
   const address = addressText(STANDALONE)
   if (await isRefused(io, STANDALONE))
     return `no server runs at ${address}: start one with raftcached serve, or give its address with --server`

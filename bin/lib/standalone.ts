@@ -1,10 +1,13 @@
 /** How commands reach a standalone server (`raftcached serve`), which has no load balancer. */
+import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { ask } from '../../src/client/balancer-client.ts'
 import { FailedStartError } from '../../src/client/failed-start.ts'
-import type { Address, Io } from '../../src/io/io.ts'
+import { LoginError, withLogin } from '../../src/client/login.ts'
+import { type Address, type Io, TLS_WANTED } from '../../src/io/io.ts'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../src/options/defaults.ts'
+import { errorReplyOf } from '../../src/protocol/memcached/error-replies.ts'
 import { parseStats } from '../../src/protocol/memcached/stat-lines.ts'
 
 /** The second is the error for a Unix socket. */
@@ -12,10 +15,20 @@ const NO_LISTENER = ['ECONNREFUSED', 'ENOENT']
 const PROBE_MS = 1_000
 /** A server that cannot start lets its clients wait before it tells them the cause. */
 const PATIENT_MS = SERVE_REQUEST_TIMEOUT_MS + PROBE_MS
+/** The client waits a second for a load balancer, and would then blame it for the silence. */
+const IDENTIFY_MS = 500
+
+/** The links that enable the units of a dedicated cluster. */
+const DEDICATED_UNITS = ['raftcached', 'raftcached-lb', 'raftcached-proxy'].map(
+  (name) => `/etc/systemd/system/multi-user.target.wants/${name}.service`,
+)
 
 /**
  * Whether commands without an address should use `server`: nothing listens at `balancer`, and a
- * standalone server does at `server`. memcached does not qualify, and is sent only `stats`.
+ * standalone server does at `server`. memcached does not qualify, and is sent only `version` and `stats`.
+ *
+ * A server that requires a login or TLS does not say what it is. It qualifies unless the machine is
+ * known to run something else, so that the command can log in, or report what the server wants.
  * @param hasFallback Whether the caller knows another address to try if `server` is silent.
  */
 export async function isOnlyStandalone(
@@ -25,15 +38,27 @@ export async function isOnlyStandalone(
   hasFallback = false,
 ): Promise<boolean> {
   if (!(await isRefused(io, balancer))) return false
-  return ask(io, server, 'stats', 'server', hasFallback ? PROBE_MS : PATIENT_MS).then(
+  const timeoutMs = hasFallback ? PROBE_MS : PATIENT_MS
+  return ask(withLogin(io, null), server, 'stats', 'server', timeoutMs).then(
     (lines) => parseStats(lines).get('load_balancers') === '-',
-    (error) => error instanceof FailedStartError,
+    (error: Error) =>
+      error instanceof FailedStartError ||
+      (wantsCredentials(error) && !hasFallback && !isInDedicatedCluster()),
   )
+}
+
+function wantsCredentials({ cause }: Error): boolean {
+  if (!(cause instanceof LoginError)) return false
+  return cause.reply === TLS_WANTED || errorReplyOf(cause.reply)?.kind === 'unauthenticated'
+}
+
+export function isInDedicatedCluster(): boolean {
+  return DEDICATED_UNITS.some((path) => existsSync(path))
 }
 
 /** Only memcached reports a version of libevent. */
 export function isMemcached(io: Io, server: Address): Promise<boolean> {
-  return ask(io, server, 'stats', 'server', PROBE_MS).then(
+  return ask(io, server, 'stats', 'server', IDENTIFY_MS).then(
     (lines) => parseStats(lines).has('libevent'),
     () => false,
   )

@@ -1,0 +1,50 @@
+/** Without the package, commands look for a server at the default address. */
+import { describe, expect, test } from 'vitest'
+import { canRunPages, hiddenStep, runPage } from '../../support/docs/transcripts.ts'
+
+const step = (command: string) => ({ command, output: '', isHidden: false, mustFail: false })
+const failing = (command: string) => ({ ...step(command), mustFail: true })
+const LISTENS = hiddenStep('until nc -z 127.0.0.1 11211; do sleep 0.1; done')
+
+async function outputsOf(steps: Parameters<typeof runPage>[1]): Promise<string[]> {
+  const done = await runPage('the default address', steps)
+  return done.filter(({ isHidden }) => !isHidden).map(({ output }) => output)
+}
+
+describe.skipIf(!canRunPages())('commands without an address', { timeout: 60_000 }, () => {
+  test('find a server that requires a login', async () => {
+    const outputs = await outputsOf([
+      hiddenStep('(umask 077; echo anna:secret >users)'),
+      hiddenStep('raftcached serve --data data --auth-file users >log 2>&1 &'),
+      LISTENS,
+      failing('raftcached status'),
+      failing('raftcached client get k'),
+      step('raftcached client set k v --auth-file users'),
+      step('raftcached status --auth-file users'),
+    ])
+    const wantsLogin = expect.stringContaining('server 127.0.0.1:11211 wants a login')
+    expect(outputs).toEqual([wantsLogin, wantsLogin, 'STORED', expect.stringContaining('healthy')])
+  })
+
+  test('find a server that requires TLS', async () => {
+    const key = '-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem'
+    const name = '-subj /CN=raftcached -addext subjectAltName=IP:127.0.0.1'
+    const outputs = await outputsOf([
+      hiddenStep(`openssl req -x509 ${key} ${name} -out cert.pem`),
+      hiddenStep('raftcached serve --data data --tls-cert cert.pem --tls-key key.pem >log 2>&1 &'),
+      LISTENS,
+      failing('raftcached status'),
+      step('raftcached client set k v --tls-ca cert.pem'),
+    ])
+    expect(outputs).toEqual([expect.stringContaining('127.0.0.1:11211 speaks TLS'), 'STORED'])
+  })
+
+  test('do not blame a load balancer for a program that is silent', async () => {
+    const outputs = await outputsOf([
+      hiddenStep(`node -e "net.createServer((s) => s.resume()).listen(11211, '127.0.0.1')" &`),
+      LISTENS,
+      failing('raftcached client get k --timeout 1500'),
+    ])
+    expect(outputs).toEqual([expect.stringContaining('127.0.0.1:11211 was not recognized')])
+  })
+})
