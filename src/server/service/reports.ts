@@ -28,8 +28,16 @@ import { type ClientGateway, LOADING } from './client-gateway.ts'
 import { listsWithin, type PartsOfReply } from './dump-reply.ts'
 import { type ClientAddress, MemberList } from './member-list.ts'
 import { NOT_REPLICATED, ownConditions } from './own-conditions.ts'
-import { type ConnectionFacts, type ServerFacts, statsReply } from './stats-reply.ts'
+import {
+  type ConnectionFacts,
+  isAboutSettings,
+  type ServerFacts,
+  statsReply,
+} from './stats-reply.ts'
 import { usageOf } from './usage.ts'
+
+const SETTINGS_UNKNOWN =
+  'this server is starting, and does not know its settings yet: try again, or ask another server'
 
 export interface ReportsOptions {
   readonly io: Io
@@ -119,7 +127,21 @@ export class Reports {
     if (words[0] === 'recent' && this.recent)
       return recentReply(this.recent(words[1] === 'all', words.includes('audit')))
     if (words[0] === 'usage') return this.#usageReply()
+    if (isAboutSettings(words) && !this.#knowsSettings)
+      return `SERVER_ERROR ${SETTINGS_UNKNOWN}\r\n`
     return statsReply(words, this.#gateway.stats, this.#facts(prefix, showsDirectory))
+  }
+
+  /**
+   * The settings are stored with the data. Leaving them out of a reply would not do, because readers
+   * take an absent list for an empty one. A server that has no cluster yet has the defaults.
+   */
+  get #knowsSettings(): boolean {
+    const { hasToken, clusterId, serverId } = this.#options
+    const { replica } = this
+    if (!replica) return !hasToken && clusterId() === null
+    // A new member serves its clients before it has received the entry that adds it.
+    return !hasToken || memberOf(replica.raft.config, serverId()) !== undefined
   }
 
   #usageReply(): string {

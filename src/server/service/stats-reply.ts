@@ -160,6 +160,10 @@ export function isAboutOthers([word, ...rest]: readonly string[]): boolean {
   return word !== undefined && ['reset', 'detail', 'conns'].includes(subcommandOf(word) ?? '')
 }
 
+export function isAboutSettings([word]: readonly string[]): boolean {
+  return word !== undefined && subcommandOf(word) === 'settings'
+}
+
 function subcommandOf(word: string) {
   return SUBCOMMANDS.find((subcommand) => subcommand.startsWith(word))
 }

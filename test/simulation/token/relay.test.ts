@@ -111,6 +111,24 @@ describe('a loading member', () => {
     expect([replies.split(value).length, replies.split('kept').length]).toEqual([4, 1_501])
   })
 
+  test('reports no settings before it knows them', async () => {
+    await grow(3)
+    for (const request of ['eviction evict page', 'cache-mode on'])
+      await repliesWithin(500, site.cluster, site.leader as Machine, `${request}\r\n`)
+    await restartSlowly()
+    const error =
+      'SERVER_ERROR this server is starting, and does not know its settings yet: [^\n]*\n'
+    expect(await say('stats settings\r\nstats set\r\nget session\r\n')).toMatch(
+      new RegExp(`^${error}${error}${SESSION}$`),
+    )
+    const [packet] = replyPackets(await say(requestPacket(OPCODE.stat, { key: 'settings' })))
+    expect(packet?.status).toBeGreaterThan(0)
+    await finishLoading()
+    expect(await say('stats settings\r\n')).toMatch(
+      /STAT evictions on\r\n.*STAT cache_mode on\r\n/s,
+    )
+  })
+
   test('flushes the cache in cache mode', async () => {
     await grow(3)
     for (const request of ['eviction evict page', 'cache-mode on'])
@@ -347,6 +365,7 @@ test('a machine that joins serves before it has received the data', async () => 
     member.host.isLoadDelayed = () => false
     await site.until(() => Boolean(member.replica?.raft.leaderId))
     expect(diagnose(await observeAt(member)).map(({ code }) => code)).toEqual(['serverStarting'])
+    expect(await say('stats settings\r\n')).toMatch(/^SERVER_ERROR this server is starting/)
     await finishLoading()
   }
   expect(await expectUnnoticed(fetchSlowly)).toBeLessThan(300)
