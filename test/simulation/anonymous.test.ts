@@ -123,6 +123,18 @@ test('users are removed by one server that allows anonymous clients', async () =
   }
 })
 
+test('while the login is being turned off, the warning says how to continue', async () => {
+  const { cluster, three } = await start(GUARDED)
+  const logs = []
+  for (const server of three) {
+    logs.push(restart(server, { allowAnonymous: server === three[0] }))
+    await cluster.pass(3_000)
+  }
+  const warning = expect.stringContaining('to turn the login off, restart that server without')
+  const ofLogins = logs.map((log) => log.filter((line) => line.includes('--auth-file')))
+  expect(ofLogins).toEqual([[warning], [warning], []])
+})
+
 test('a cluster that is restarted as a whole without users serves, also with one member down', async () => {
   const { cluster, three } = await start(GUARDED)
   three[2].kill(1e9)

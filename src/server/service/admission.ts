@@ -209,7 +209,7 @@ export class Admission {
     this.#hasWarned = true
     this.#options.logger.warn(
       {},
-      `server ${id} requires a login, but this server allows anonymous access to all keys: restart it with --auth-file`,
+      `server ${id} requires a login, but this server allows anonymous access to all keys: to turn the login off, restart that server without --auth-file too; to keep the login, give this server that option`,
     )
   }
 
