@@ -1,7 +1,8 @@
 /** Finds servers and load balancers whose client ports differ in login or TLS settings. Pure. */
 import type { ClientAccess, TlsMode } from '../protocol/cluster/status.ts'
 
-export interface NamedAccess extends ClientAccess {
+/** A setting that is not known is absent. */
+export interface NamedAccess extends Partial<ClientAccess> {
   readonly name: string
 }
 
@@ -14,7 +15,8 @@ const TLS_TEXTS: Readonly<Record<TlsMode, string>> = {
 
 /** @returns a line for the login and a line for TLS, each only if the processes differ in it. */
 export function describeAccessDifferences(all: readonly NamedAccess[]): string[] {
-  const modes = group(all, ({ tls }) => TLS_TEXTS[tls] ?? `TLS mode ${tls}`)
+  const known = all.flatMap(({ name, tls }) => (tls ? [{ name, tls }] : []))
+  const modes = group(known, ({ tls }) => TLS_TEXTS[tls] ?? `TLS mode ${tls}`)
   return [
     ...describeLoginDifference(all),
     ...(modes.length > 1 ? [`TLS settings differ: ${modes.join('; ')}`] : []),
@@ -28,7 +30,7 @@ export function describeLoginDifference(all: readonly NamedAccess[]): string[] {
   return logins.length > 1 ? [`not all servers require a login: ${logins.join('; ')}`] : []
 }
 
-function group(all: readonly NamedAccess[], describe: (one: NamedAccess) => string): string[] {
+function group<T extends NamedAccess>(all: readonly T[], describe: (one: T) => string): string[] {
   return [...new Set(all.map(describe))].map((text) => {
     const names = all.filter((one) => describe(one) === text).map(({ name }) => name)
     return `${text} on ${names.join(', ')}`

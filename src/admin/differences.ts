@@ -102,10 +102,17 @@ function unmatchedKeep({ samples }: Observation, shards: readonly ObservedShard[
 
 /** Load balancers also report the access settings of servers that refused the login. */
 export function accessOf(observation: Observation): NamedAccess[] {
-  const { status, told, balancers } = observation
+  const { status, told, balancers, silences, peerLogins } = observation
+  const loginOf = (id: string) => {
+    const login = silences.get(id)?.code === 'loginRequired' || peerLogins?.get(id)
+    return login === undefined ? undefined : { login }
+  }
   const live = status.members.filter(({ id, alive }) => alive !== false || told.has(id))
   return [
-    ...live.map(({ id, access }) => [id, ownStatusOf(id, observation)?.access ?? access] as const),
+    ...live.map(
+      ({ id, access }) =>
+        [id, ownStatusOf(id, observation)?.access ?? access ?? loginOf(id)] as const,
+    ),
     ...balancers.map((each) => [addressText(each), each.status?.access] as const),
   ].flatMap(([name, access]) => (access ? [{ ...access, name }] : []))
 }

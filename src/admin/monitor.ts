@@ -8,6 +8,7 @@ import type { Timers } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { atPeerAddress, type ClusterStatus } from '../protocol/cluster/status.ts'
 import { diagnose } from './diagnosis.ts'
+import { type Observation, observationFrom } from './observation.ts'
 import { readStats } from './observe.ts'
 import type { Problem } from './problems.ts'
 
@@ -15,8 +16,9 @@ const CHECK_INTERVAL_MS = 5_000
 /** Further changes are logged at the next checks. */
 const LINES_PER_CHECK_MAX = 10
 
-/** A server's replies to `status` and `stats`. */
+/** A server's replies to `status` and `stats`, and what its peers have told it. */
 export interface OwnState {
+  readonly peerLogins?: Observation['peerLogins']
   status(): ClusterStatus
   statsReply(words: readonly string[]): unknown
 }
@@ -27,8 +29,7 @@ export function diagnoseSelf(own: OwnState): Problem[] {
   const status = { ...reported, members }
   const stats = readStats(String(own.statsReply([])).split('\r\n'))
   const samples = new Map([[status.server ?? '', { atMs: 0, stats }]])
-  const [told, before, silences] = [new Map(), new Map(), new Map()]
-  return diagnose({ status, samples, told, before, silences, balancers: [], answering: new Set() })
+  return diagnose({ ...observationFrom(status), samples, peerLogins: own.peerLogins })
 }
 
 /**

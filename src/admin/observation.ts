@@ -19,6 +19,8 @@ export interface Observation {
   readonly silences: ReadonlyMap<string, QueryFailure>
   /** The reply to `stats settings` of one member, preferably the leader. */
   readonly settings?: ReadonlyMap<string, string> | undefined
+  /** In a server's self-diagnosis: whether each of its peers requires a login, by server ID. */
+  readonly peerLogins?: ReadonlyMap<string, boolean> | undefined
 }
 
 export type QueryFailure = Omit<HealthCondition, 'code'> & {

@@ -66,9 +66,11 @@ function verdict(overview: Overview): string {
     return `${worst.shard === undefined ? '' : `in shard ${worst.shard}, `}${worst.impact}`
   }
   // Without statistics, problems such as full memory go unseen.
-  const isKnown = hasStatistics(overview)
+  const lacksLogin = overview.problems.some(({ code }) => code === 'loginRequired')
+  const isKnown = hasStatistics(overview) && !lacksLogin
   if (!worst) return isKnown ? 'healthy' : 'running'
-  if (problems.every(isAdvisory)) return `working, with ${counted(problems.length, 'warning')}`
+  if (problems.every(isAdvisory))
+    return `${lacksLogin ? 'running' : 'working'}, with ${counted(problems.length, 'warning')}`
   if (!isKnown) return 'needs attention'
   return `needs attention, but ${worst.impact ?? 'reads and writes continue'}`
 }

@@ -191,6 +191,10 @@ export class Member {
     return whyNoVote(this.id, config, (id) => hasLinkChecks && this.#peers.isSilent(id))
   }
 
+  get peerLogins(): ReadonlyMap<string, boolean> {
+    return this.#peers.logins
+  }
+
   get whyNoReplica(): string {
     return this.#selfReport.whyNoReplica
   }

@@ -142,6 +142,7 @@ export class Server {
       heardBalancers: () => this.balancers,
       whyNoAddress: () => this.#member.whyNoAddress,
       isLoginMissing: () => admission.isLoginMissing,
+      peerLogins: () => this.#member.peerLogins,
       linkConditions: () => [
         ...this.#member.linkConditions,
         ...(this.#strangers?.conditions ?? []),

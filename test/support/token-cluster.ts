@@ -117,8 +117,8 @@ export class TestTokenCluster extends ProcessCluster {
     return fetchStatus(this.serversIo, [{ host: place.cip, port: cport }], 'server')
   }
 
-  /** The reads that the server's process has answered under a lease. Needs `hasMetrics`. */
-  async leasedReadsAt(server: ServerProcess): Promise<{ leader: number; follower: number }> {
+  /** The lines of the server's metrics. Needs `hasMetrics`. */
+  async metricsAt(server: ServerProcess): Promise<string[]> {
     const signal = AbortSignal.timeout(METRICS_TIMEOUT_MS)
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       get(`http://${metricsAddressOf(server)}/metrics`, { signal, agent: false }, resolve).on(
@@ -126,7 +126,12 @@ export class TestTokenCluster extends ProcessCluster {
         reject,
       )
     })
-    const lines = (await text(response)).split('\n')
+    return (await text(response)).split('\n')
+  }
+
+  /** The reads that the server's process has answered under a lease. Needs `hasMetrics`. */
+  async leasedReadsAt(server: ServerProcess): Promise<{ leader: number; follower: number }> {
+    const lines = await this.metricsAt(server)
     const count = (role: string) => {
       const name = `raftcached_leased_reads_total{role="${role}"}`
       const line = lines.find((line) => line.startsWith(name))

@@ -343,6 +343,12 @@ export class Peers {
     if (address && !this.#isStopped) this.#streamTo(id, address)
   }
 
+  /** Whether each connected peer requires a login of its clients. Old versions do not say. */
+  get logins(): ReadonlyMap<ServerId, boolean> {
+    const known = [...this.#incoming].filter(([, { hello }]) => hello.admits !== undefined)
+    return new Map(known.map(([id, { hello }]) => [id, hello.admits === 'users']))
+  }
+
   readonly #flushDue = (): void => this.flush()
 
   /** Writes the pending messages immediately, in one write per peer. */

@@ -71,6 +71,7 @@ export interface ReportsOptions {
   readonly heardBalancers: () => readonly HeardBalancer[]
   readonly whyNoAddress: () => string | null
   readonly isLoginMissing: () => boolean
+  readonly peerLogins: () => ReadonlyMap<string, boolean>
   readonly linkConditions: () => readonly HealthCondition[]
   /** Whether another member is known to be loading its data, or counts as silent only because it was. */
   readonly isLoading: (id: string, isSilent: boolean) => boolean
@@ -115,6 +116,11 @@ export class Reports {
   get access(): ClientAccess {
     const { needsAuth, tls, io } = this.#options
     return { login: needsAuth, ...tlsStatusOf(tls, io.clock) }
+  }
+
+  /** See `Peers.logins`. */
+  get peerLogins(): ReadonlyMap<string, boolean> {
+    return this.#options.peerLogins()
   }
 
   /** Undefined until this server belongs to a cluster. */

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import { isAdvisory, PROBLEMS } from '../../../src/admin/problems.ts'
 import type { ClientAccess } from '../../../src/protocol/cluster/status.ts'
-import { member, observation, reportedBy, status } from '../../support/bin/sightings.ts'
+import { LOGIN, member, observation, reportedBy, status } from '../../support/bin/sightings.ts'
 
 const GUARDED: ClientAccess = { login: true, tls: 'mutual' }
 
@@ -55,4 +55,13 @@ test.each([
 ] as const)('a server or load balancer whose TLS is %s is named', (tls, text) => {
   expect(differences({ ...GUARDED, tls }).join()).toContain(`; ${text} on 00000003`)
   expect(differences(GUARDED, { tls }).join()).toContain(`; ${text} on lb:5002`)
+})
+
+test('a server that refuses a command without a login counts as one that requires a login', () => {
+  const told = reportedBy(3, status({ access: { login: false, tls: 'off' } }))
+  const silences = new Map(['00000001', '00000002'].map((id) => [id, LOGIN]))
+  const { differences } = overviewOf(observation({ told, silences }))
+  expect(differences.map(({ text }) => text)).toEqual([
+    'not all servers require a login: required on 00000001, 00000002; no --auth-file on 00000003',
+  ])
 })
