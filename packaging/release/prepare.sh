@@ -7,8 +7,11 @@ fail() { echo "release: $*" >&2; exit 1; }
 version=${1-}
 fixtures=test/testdata/release/$version
 [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]] || fail 'name the version, as in: npm run release -- 1.2.3'
-[ -z "$(git tag --list "v$version")" ] || fail "$version is released, so its fixtures must not change: choose a later version"
 newest=$(grep -m 1 '^## ' CHANGELOG.md)
+# A clone may lack the tag. Only the changelog's first section can be that of an unreleased version.
+if [ -n "$(git tag --list "v$version")" ] || { [ "$newest" != "## $version" ] && grep -qxF "## $version" CHANGELOG.md; }; then
+  fail "$version is released, so its fixtures must not change: choose a later version"
+fi
 [ "$newest" = "## $version" ] || fail "CHANGELOG.md begins with ${newest#'## '}: add a section for $version at its top"
 grep -qF "| $version |" docs/internals/formats.md || fail "docs/internals/formats.md lacks $version: add a row with its formats"
 changes=$(git status --porcelain -- . ':!package.json' ':!package-lock.json' ":!$fixtures")

@@ -26,6 +26,7 @@ describe.skipIf(!canRunPages())('recorded fixtures', { timeout: 2 * TRY_MS }, ()
 
 test.each([
   ['latest', 'name the version'],
+  ['0.8.0', '0.8.0 is released, so its fixtures must not change'],
   ['99.0.0', 'add a section for 99.0.0'],
 ])('npm run release refuses the version %s', async (version, advice) => {
   await expect(run(join(ROOT, 'packaging/release/prepare.sh'), [version])).rejects.toThrow(advice)
