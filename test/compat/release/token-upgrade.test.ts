@@ -85,9 +85,13 @@ async function awaitTraffic({ entries }: HistoryWithErrors): Promise<void> {
   }
 }
 
-test.each(['4312e6b', 'fa9f6ed'])(
+test.each([
+  ['4312e6b', 14],
+  ['fa9f6ed', 16],
+  ['9317801', 17],
+])(
   'a token cluster of release %s upgrades under load, and refuses and loses nothing',
-  async (release) => {
+  async (release, protocol) => {
     const machines = [
       await addReleased(release),
       await addReleased(release),
@@ -95,6 +99,7 @@ test.each(['4312e6b', 'fa9f6ed'])(
     ] as const
     const sessions = await form(machines[0])
     const token = readFileSync(tokenOf(machines[0]))
+    const logged = cluster.log.length
     for (const machine of machines) {
       const others = machines.filter((other) => other !== machine)
       let isUpgrading = true
@@ -106,7 +111,8 @@ test.each(['4312e6b', 'fa9f6ed'])(
       })
       await Promise.all([upgraded, write()])
     }
-    await eventually('the new protocol', () => cluster.log.includes(UPGRADED))
+    if (protocol === PROTOCOL) expect(cluster.log.slice(logged)).not.toContain(UPGRADED)
+    else await eventually('the new protocol', () => cluster.log.includes(UPGRADED))
     // The release has written this token.
     const joining = await cluster.addServer()
     writeFileSync(tokenOf(joining), token)

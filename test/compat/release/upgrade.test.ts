@@ -73,6 +73,7 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['4312e6b', 1, 'without'],
   ['ceb7893', 1, 'without'],
   ['fa9f6ed', 1, 'without'],
+  ['9317801', 1, 'without'],
 ]
 if (HAS_LONG_TESTS) {
   UPGRADES.push(
@@ -84,6 +85,7 @@ if (HAS_LONG_TESTS) {
     ['4312e6b', 2, 'without'],
     ['ceb7893', 2, 'without'],
     ['fa9f6ed', 2, 'without'],
+    ['9317801', 2, 'without'],
   )
 }
 
