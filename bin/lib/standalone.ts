@@ -3,10 +3,13 @@ import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { ask } from '../../src/client/balancer-client.ts'
+import { exchange } from '../../src/client/exchange.ts'
 import { FailedStartError } from '../../src/client/failed-start.ts'
 import { LoginError, withLogin } from '../../src/client/login.ts'
 import { type Address, type Io, TLS_WANTED } from '../../src/io/io.ts'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../src/options/defaults.ts'
+import { REQUEST_MAGIC } from '../../src/protocol/memcached/binary.ts'
+import { OPCODE, REPLY_MAGIC } from '../../src/protocol/memcached/binary-replies.ts'
 import { errorReplyOf } from '../../src/protocol/memcached/error-replies.ts'
 import { parseStats } from '../../src/protocol/memcached/stat-lines.ts'
 
@@ -25,10 +28,10 @@ const DEDICATED_UNITS = ['raftcached', 'raftcached-lb', 'raftcached-proxy'].map(
 
 /**
  * Whether commands without an address should use `server`: nothing listens at `balancer`, and a
- * standalone server does at `server`. memcached does not qualify, and is sent only `version` and `stats`.
+ * standalone server does at `server`. memcached does not qualify, and is sent no password.
  *
- * A server that requires a login or TLS does not say what it is. It qualifies unless the machine is
- * known to run something else, so that the command can log in, or report what the server wants.
+ * A server that requires a login or TLS answers no `stats`. It qualifies unless the machine is known
+ * to run something else, so that the command can log in, or report what the server requires.
  * @param hasFallback Whether the caller knows another address to try if `server` is silent.
  */
 export async function isOnlyStandalone(
@@ -43,13 +46,37 @@ export async function isOnlyStandalone(
     (lines) => parseStats(lines).get('load_balancers') === '-',
     (error: Error) =>
       error instanceof FailedStartError ||
-      (wantsCredentials(error) && !hasFallback && !isInDedicatedCluster()),
+      (!hasFallback && !isInDedicatedCluster() && requiresCredentials(io, server, error)),
   )
 }
 
-function wantsCredentials({ cause }: Error): boolean {
+/** Whether the error comes from raftcached, which requires a login or TLS. */
+async function requiresCredentials(io: Io, server: Address, { cause }: Error): Promise<boolean> {
   if (!(cause instanceof LoginError)) return false
-  return cause.reply === TLS_WANTED || errorReplyOf(cause.reply)?.kind === 'unauthenticated'
+  if (cause.reply === TLS_WANTED) return true
+  // `memcached -Y` sends the same refusal, but speaks no binary protocol.
+  return errorReplyOf(cause.reply)?.kind === 'unauthenticated' && speaksBinary(io, server)
+}
+
+function speaksBinary(io: Io, server: Address): Promise<boolean> {
+  // The line ending makes a server of the text protocol reply too.
+  const request = Buffer.concat([
+    Buffer.of(REQUEST_MAGIC, OPCODE.noop),
+    Buffer.alloc(22),
+    Buffer.from('\r\n'),
+  ])
+  return new Promise((resolve) => {
+    const finish = (isBinary = false): undefined => {
+      timer.cancel()
+      resolve(isBinary)
+      stream.destroy()
+    }
+    const timer = io.timers.after(PROBE_MS, () => finish())
+    const onReply = (first: string | null) => finish(first?.charCodeAt(0) === REPLY_MAGIC)
+    const options = { request, terminator: /(?<=^.)/s, replyBytesMax: 1, onReply }
+    const handler = { onData: () => {}, onEnd: () => finish(), onClose: () => finish() }
+    const stream = exchange(io, server, options, handler)
+  })
 }
 
 export function isInDedicatedCluster(): boolean {

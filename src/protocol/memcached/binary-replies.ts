@@ -17,7 +17,7 @@ export const HEADER_BYTES = 24
 /** The extras of a get reply: the item's flags. */
 export const FLAGS_BYTES = 4
 
-const REPLY_MAGIC = 0x81
+export const REPLY_MAGIC = 0x81
 
 export const STATUS = {
   success: 0,

@@ -26,6 +26,21 @@ describe.skipIf(!canRunPages())('commands without an address', { timeout: 60_000
     expect(outputs).toEqual([wantsLogin, wantsLogin, 'STORED', expect.stringContaining('healthy')])
   })
 
+  test('send no password to a memcached that requires a login', async () => {
+    const outputs = await outputsOf([
+      hiddenStep('(umask 077; echo anna:secret >users)'),
+      hiddenStep('memcached -u root -l 127.0.0.1 -Y users >log 2>&1 &'),
+      LISTENS,
+      failing('raftcached status --auth-file users'),
+      failing('raftcached client get k --auth-file users'),
+      step(
+        `printf 'set auth 0 0 11\\r\\nanna secret\\r\\nstats\\r\\nquit\\r\\n' | nc 127.0.0.1 11211 | grep auth_cmds`,
+      ),
+    ])
+    const unknown = expect.stringContaining('127.0.0.1:11211 was not recognized')
+    expect(outputs).toEqual([unknown, unknown, expect.stringMatching(/^STAT auth_cmds 1\s*$/)])
+  })
+
   test('find a server that requires TLS', async () => {
     const key = '-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem'
     const name = '-subj /CN=raftcached -addext subjectAltName=IP:127.0.0.1'
