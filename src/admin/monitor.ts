@@ -16,7 +16,7 @@ const CHECK_INTERVAL_MS = 5_000
 /** Further changes are logged at the next checks. */
 const LINES_PER_CHECK_MAX = 10
 
-/** A server's replies to `status` and `stats`, and what its peers have told it. */
+/** A server's replies to `status` and `stats`, and what its peers have reported. */
 export interface OwnState {
   readonly peerLogins?: Observation['peerLogins']
   status(): ClusterStatus

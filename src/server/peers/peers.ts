@@ -343,7 +343,7 @@ export class Peers {
     if (address && !this.#isStopped) this.#streamTo(id, address)
   }
 
-  /** Whether each connected peer requires a login of its clients. Old versions do not say. */
+  /** Whether each connected peer requires a login of its clients. Old versions do not report that. */
   get logins(): ReadonlyMap<ServerId, boolean> {
     const known = [...this.#incoming].filter(([, { hello }]) => hello.admits !== undefined)
     return new Map(known.map(([id, { hello }]) => [id, hello.admits === 'users']))

@@ -37,7 +37,7 @@ import {
 import { usageOf } from './usage.ts'
 
 const SETTINGS_UNKNOWN =
-  'this server is starting, and does not know its settings yet: try again, or ask another server'
+  "this server has not loaded the cluster's settings yet: try again, or ask another server"
 
 export interface ReportsOptions {
   readonly io: Io

@@ -8,6 +8,7 @@ import { LoginError } from '../../client/login.ts'
 import { type Address, addressText, type Io, sleep } from '../../io/io.ts'
 import { NO_BYTES } from '../../protocol/bytes.ts'
 import { needsBase64 } from '../../protocol/commands/commands.ts'
+import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
 import { parseStat, type StatLines } from '../../protocol/memcached/stat-lines.ts'
 import { MemcachedLink, PassingError } from './link.ts'
 import { type DumpedItem, listItems } from './listing.ts'
@@ -101,6 +102,8 @@ export abstract class Peer {
     const stats = new Map<string, string>()
     for (let line = await link.line(); line !== 'END'; line = await link.line()) {
       const stat = parseStat(line)
+      if (!stat && group === 'settings' && errorReplyOf(line)?.kind === 'unavailable')
+        throw new PassingError(`${link.name}: ${shownReply(line)}`)
       if (!stat) throw noStats(link, line)
       stats.set(...stat)
     }

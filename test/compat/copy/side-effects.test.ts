@@ -1,9 +1,11 @@
 /** A copy harms neither side, and reports the truth about both. */
 
+import { once } from 'node:events'
 import net from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { io as realIo } from '../../../bin/lib/io.ts'
+import { PassingError } from '../../../src/transfer/memcached/link.ts'
 import { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { startStandalone } from '../../support/fixtures.ts'
 import { binaryClient, prepare, startCopy, startRealMemcached, startRelay } from './servers.ts'
@@ -20,6 +22,16 @@ function peerAt(port: number) {
   onTestFinished(() => peer.close())
   return peer
 }
+
+test('a server that has not loaded its settings is asked again', async () => {
+  const refuse = (socket: net.Socket) =>
+    socket.on('error', () => {}).on('data', () => socket.write('SERVER_ERROR try again\r\n'))
+  const server = net.createServer(refuse).listen(0, '127.0.0.1')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  const peer = peerAt((server.address() as net.AddressInfo).port)
+  await expect(peer.stats('settings')).rejects.toBeInstanceOf(PassingError)
+})
 
 test('a logout and evicted pages after the switch fail no copy', async () => {
   const [memcached, store] = await Promise.all([

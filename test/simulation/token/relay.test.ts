@@ -116,8 +116,7 @@ describe('a loading member', () => {
     for (const request of ['eviction evict page', 'cache-mode on'])
       await repliesWithin(500, site.cluster, site.leader as Machine, `${request}\r\n`)
     await restartSlowly()
-    const error =
-      'SERVER_ERROR this server is starting, and does not know its settings yet: [^\n]*\n'
+    const error = "SERVER_ERROR this server has not loaded the cluster's settings yet: [^\n]*\n"
     expect(await say('stats settings\r\nstats set\r\nget session\r\n')).toMatch(
       new RegExp(`^${error}${error}${SESSION}$`),
     )

@@ -45,7 +45,7 @@ The first line is the verdict.
 | \`working, with 1 warning\` | Requests are served, but there is a risk that you should know about. |
 | \`needs attention\` | Something is wrong, such as a dead machine, but there is no outage. |
 | \`reads and writes fail\`, or another effect | There is a critical problem. |
-| \`running\` | No problem is known, but the command lacks statistics, for example without a login. |
+| \`running\` | The command lacks statistics, for example without a login. It counts the warnings that it can still see. |
 
 Each line that begins with \`!\` is a [problem](#problems), the most serious first. A line that begins with \`-\` is a difference that you may have intended,
 such as a lower memory limit on one machine. \`Next:\` is the step to take first. Then come the facts:
