@@ -37,7 +37,7 @@ const SETTINGS = {
   // The runner limits how long a test waits instead.
   testTimeout: 0,
   runner: 'test/support/runner/runner.ts',
-  hookTimeout: 60_000,
+  hookTimeout: process.env.IN_BACKGROUND ? 0 : 60_000,
   // Some files have only long tests (test/support/long.ts).
   passWithNoTests: true,
   // Simulations allocate quickly, and collect less often with a larger young generation.

@@ -159,6 +159,8 @@ export const ALONE_IF_LONG: readonly string[] = [
 ]
 
 export function onlyComputes(file: string): boolean {
+  // This file waits for child processes.
+  if (file === 'test/simulation/planted-bugs.test.ts') return false
   return COMPUTING.some((path) => file.startsWith(path))
 }
 

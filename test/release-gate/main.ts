@@ -34,6 +34,7 @@ const program = new Command('npm run suite -- all')
 const { shard, record } = program.opts<{ shard: string; record?: true }>()
 const [part = 0, partCount = 0] = /^(\d+)\/(\d+)$/.exec(shard)?.slice(1).map(Number) ?? []
 if (part < 1 || part > partCount) program.error(`--shard ${shard} names no part: use 1/4 to 4/4`)
+if (record && partCount > 1) program.error('--record would change the other parts: omit --shard')
 
 const orphans = orphanedTests(ROOT)
 if (orphans.length > 0) {
@@ -116,7 +117,8 @@ function compiled(name: string, source: string, ...args: string[]): Step {
 
 /** @returns a step for this part's share of the files, unless that share is empty. */
 function tests(name: string, isWanted: (file: string) => boolean, env: Step['env'] = {}): Step[] {
-  const files = divideByTime(filesOf(undefined).filter(isWanted), partCount)[part - 1] ?? []
+  // The first parts have the programs, so the last part gets the slowest file.
+  const files = divideByTime(filesOf(undefined).filter(isWanted), partCount).at(-part) ?? []
   const args = [join('node_modules', 'vitest', 'vitest.mjs'), 'run', ...files]
   // With CI set, a skipped test fails the run.
   const step = { name, args, env: { ALL: '1', BUILT: '1', CI: '1', TIMES: timesPath, ...env } }
@@ -136,7 +138,7 @@ function programs(): Step[] {
 function computingSteps(): Step[] {
   const bugs = PLANTED_BUGS.filter(isInPart).map(({ name }) => name)
   return [
-    ...tests('tests that only compute', onlyComputes),
+    ...tests('tests that only compute', onlyComputes, { IN_BACKGROUND: '1' }),
     ...(bugs.length > 0 ? [compiled('planted bugs', 'simulation/harness', '--bug', ...bugs)] : []),
   ]
 }

@@ -3,11 +3,11 @@
  * The users of an artifact must not change its files.
  */
 import { existsSync, mkdirSync, mkdtempSync, renameSync } from 'node:fs'
-import { open, rm } from 'node:fs/promises'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { tryLock } from 'fs-native-extensions'
-import { runDirectory } from './runner/run-directory.ts'
+import { removeTree, runDirectory } from './runner/run-directory.ts'
 
 type Build = (directory: string) => Promise<unknown>
 
@@ -36,7 +36,7 @@ async function buildIn(parent: string, name: string, build: Build): Promise<stri
       await build(partial)
       renameSync(partial, directory)
     } finally {
-      await rm(partial, { recursive: true, force: true })
+      removeTree(partial)
     }
     return directory
   } finally {

@@ -4,8 +4,8 @@ import { VERSION } from '../../bin/lib/environment.ts'
 const STRIDE = 3
 
 /**
- * Takes every third row. The sample rotates with the version, so three consecutive minor or patch
- * releases cover the whole matrix.
+ * Takes every third row. The sample rotates with the version, so three consecutive minor releases
+ * cover the whole matrix.
  * @param shift Gives similar matrices different samples.
  */
 export function sampleOf<Row>(rows: readonly Row[], shift = 0): readonly Row[] {

@@ -50,7 +50,7 @@ test.each([1, 2, 3, 7])(
   'three releases cover a matrix of %i rows, each with a sample',
   (length) => {
     const rows = Array.from({ length }, (_, at) => at)
-    const samples = ['0.8.0', '0.9.0', '0.9.1-rc.1'].map((version) => sampleAt(version, rows))
+    const samples = ['0.8.0', '0.9.0', '0.10.0-rc.1'].map((version) => sampleAt(version, rows))
     for (const sample of samples) expect(sample).not.toEqual([])
     expect(new Set(samples.flat())).toEqual(new Set(rows))
   },

@@ -20,6 +20,7 @@ import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { commandPath } from '../../support/processes.ts'
 import { runCli } from '../../support/run-cli.ts'
+import { sampleOf } from '../../support/sample.ts'
 import { TextClient } from '../../support/text-client.ts'
 import { buildRelease } from './build.ts'
 import { run } from './files.ts'
@@ -75,19 +76,19 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['fa9f6ed', 1, 'without'],
   ['9317801', 1, 'without'],
 ]
-if (HAS_LONG_TESTS) {
-  UPGRADES.push(
-    ['e9968e6', 1, 'without'],
-    ['8ffca87', 2, 'without'],
-    ['d31fd55', 1, 'without'],
-    ['5ed72ac', 2, 'without'],
-    ['a38a0b3', 2, 'without'],
-    ['4312e6b', 2, 'without'],
-    ['ceb7893', 2, 'without'],
-    ['fa9f6ed', 2, 'without'],
-    ['9317801', 2, 'without'],
-  )
-}
+/** The same releases in their other layout. */
+const LONG_UPGRADES: typeof UPGRADES = [
+  ['e9968e6', 1, 'without'],
+  ['8ffca87', 2, 'without'],
+  ['d31fd55', 1, 'without'],
+  ['5ed72ac', 2, 'without'],
+  ['a38a0b3', 2, 'without'],
+  ['4312e6b', 2, 'without'],
+  ['ceb7893', 2, 'without'],
+  ['fa9f6ed', 2, 'without'],
+  ['9317801', 2, 'without'],
+]
+if (HAS_LONG_TESTS) UPGRADES.push(...sampleOf(LONG_UPGRADES))
 
 test.each(UPGRADES)(
   'release %s with %i shard(s) upgrades %s a cluster key, under load, and loses nothing',

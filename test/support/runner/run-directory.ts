@@ -9,9 +9,12 @@ export function runDirectory(): string {
   if (process.env.RUN_DIRECTORY) return process.env.RUN_DIRECTORY
   const directory = mkdtempSync(join(tmpdir(), 'raftcached-run-'))
   process.env.RUN_DIRECTORY = directory
-  // An interrupted build of a Debian system can leave /dev mounted inside.
-  process.on('exit', () => spawnSync('rm', ['-rf', ...ONE_FILE_SYSTEM, directory]))
+  process.on('exit', () => removeTree(directory))
   return directory
 }
 
-const ONE_FILE_SYSTEM = process.platform === 'linux' ? ['--one-file-system'] : []
+/** An interrupted build of a Debian system can leave the host's /dev mounted inside. */
+export function removeTree(directory: string): void {
+  const flags = process.platform === 'linux' ? ['--one-file-system'] : []
+  spawnSync('rm', ['-rf', ...flags, directory])
+}
