@@ -111,7 +111,7 @@ export class MemberRelay {
       })
     if (client.isOrderLost)
       violated('a write is relayed after an unknown outcome', { relayedCount: waiters.size })
-    if (!writer) this.#writers.set(client, { link, waiters })
+    this.#writers.set(client, { link, waiters })
     waiters.add(waiter)
     link.write(command, (outcome) => {
       if (outcome.kind === 'unknown') client.loseOrder()
