@@ -44,6 +44,12 @@ test.each([
   expect(twice(round)).toEqual({ kind: 'wait', why: expect.stringContaining(why) })
 })
 
+test('a silent peer is not mistaken for this server', () => {
+  expect(twice([silent('a'), self('b'), empty('c')])).toMatchObject({
+    why: expect.stringMatching(/because a:6001 does not answer$/),
+  })
+})
+
 test('an empty server joins the cluster that has a leader, whoever else is silent or outdated', () => {
   const recovered = member('c', { cluster: 'y.1-c', hasLeader: true })
   for (const other of [silent('b'), empty('b'), member('b')]) {
@@ -69,4 +75,8 @@ test('a peer is a stranger if its cluster has another origin', () => {
   expect(strangersIn(round, 'x')).toEqual([
     { text: expect.stringContaining('c:6001 has the data of cluster y'), hasLeader: false },
   ])
+})
+
+test('an empty peer is no stranger', () => {
+  expect(strangersIn([self('a'), empty('b'), silent('c')], 'x')).toEqual([])
 })

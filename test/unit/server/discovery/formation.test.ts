@@ -36,6 +36,7 @@ class EmptyServer {
   readonly warnings: string[] = []
   /** The hosts on which it has listened, in order. */
   readonly bound: string[] = []
+  roundCount = 0
   peer: PeerReply = SILENT
   host: string | undefined = '10.0.0.1'
   listenError: Error | null = null
@@ -51,6 +52,7 @@ class EmptyServer {
       return { close: async () => {} }
     }
     const askAll = async () => {
+      this.roundCount++
       await new Promise((resolve) => timers.after(1, () => resolve(null)))
       return [{ kind: 'self', name: A }, this.peer]
     }
@@ -180,6 +182,21 @@ test('the port follows the address of the machine', async () => {
   server.host = '10.0.0.2'
   await server.pass(1_000)
   expect(server.bound).toEqual(['10.0.0.1', '10.0.0.2'])
+})
+
+test('a server pauses between its questions, unless it is about to found the cluster', async () => {
+  await server.start()
+  expect(server.roundCount).toBe(4)
+  server.peer = EMPTY
+  await server.pass(10)
+  expect(server.result).toEqual(FOUNDED)
+})
+
+test('a new reason for a wait is not logged at once', async () => {
+  await server.start()
+  server.host = undefined
+  await server.pass(1_000)
+  expect(server.warnings).toEqual([])
 })
 
 test('the reason for a wait is logged once it has lasted, and then every 30 seconds', async () => {

@@ -15,6 +15,10 @@ class FakeReplica {
   readonly writes: Waiter[] = []
   onBarrier = (reader: Reader): void => reader.done(null)
 
+  canReadNow(): boolean {
+    return false
+  }
+
   barrier(reader: Reader): void {
     this.onBarrier(reader)
   }
@@ -122,6 +126,12 @@ describe('a write', () => {
     write('delete k\r\n')
     expect(outcomes()).toMatchObject([{ kind: 'notStored' }])
   })
+})
+
+test('a read that is not confirmed gets the failure, under its own ID', () => {
+  replica.onBarrier = (reader) => reader.done('no leader')
+  tunnel.send({ type: 'reads', ...ENDS, id: 7, keys: ['k'] })
+  expect(tunnel.all('readsResp')).toMatchObject([{ id: 7, failure: 'no leader', items: [] }])
 })
 
 describe('a tunnel', () => {

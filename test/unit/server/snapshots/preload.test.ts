@@ -3,6 +3,7 @@ import { beforeEach, expect, test } from 'vitest'
 import { saveIdentity } from '../../../../src/server/log/identity.ts'
 import { type Preloaded, preload } from '../../../../src/server/replica/preload.ts'
 import { restore } from '../../../../src/server/snapshots/restore.ts'
+import type { SheddingRules } from '../../../../src/server/snapshots/shedding.ts'
 import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { offlineIo } from '../../../support/io/offline-io.ts'
 import {
@@ -29,9 +30,9 @@ beforeEach(async () => {
   await saveIdentity(disk, DATA, { serverId: 'c', clusterId: CLUSTER })
 })
 
-async function start(preloaded: Preloaded | undefined) {
+async function start(preloaded: Preloaded | undefined, shedding?: SheddingRules) {
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
-  const at = { directory: DATA, group: 0, clusterId: CLUSTER }
+  const at = { directory: DATA, group: 0, clusterId: CLUSTER, shedding }
   const { machine, store } = await restore({ io: offlineIo(disk), logger, ...at, preloaded })
   await store.close()
   return machine
@@ -52,6 +53,19 @@ test('a preload is used only once, because the first replica changes its items',
   expect(first).toBe(preloaded?.machine)
   first.items.clear()
   expect(String((await start(preloaded)).items.get('key')?.value)).toBe('old')
+})
+
+test('a preload that exceeds a lowered memory limit is cut, although no entry follows it', async () => {
+  await world.start('c')
+  for (let at = 0; at < 6; at++)
+    await write(world, 'a', `set page${at} 0 0 1000000\r\n${'p'.repeat(1e6)}\r\n`)
+  await world.until(() => world.node('c').machine.items.count === 7)
+  await world.node('c').keystore.writeNow()
+  await world.stop('c')
+  const shedding = { limitBytes: 1e5, listsAfter: () => ({ evict: ['page'], keep: [] }) }
+  const { items } = await start(await preload(offlineIo(disk), DATA, false), shedding)
+  expect(items.count).toBeLessThan(7)
+  expect(String(items.get('key')?.value)).toBe('old')
 })
 
 test.each(['identity', 'groups/0/keystore'])('nothing is preloaded without %s', async (name) => {
