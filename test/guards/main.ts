@@ -1,5 +1,5 @@
 /**
- * npm run check -- guards [PATH...] [--since COMMIT] [--tests PATH...] [--calls] [--incremental FILE]
+ * npm run check -- guards [PATH...] [--since COMMIT] [--tests PATH...] [--calls] [--jobs COUNT]
  *
  * Lists the guards that no test notices. Stryker, a mutation tester, disables each guard in turn and
  * runs the tests that reach it. It works on a temporary copy of the checkout, and changes no source.
@@ -31,7 +31,6 @@ interface Flags {
   readonly since?: string
   readonly tests?: string[]
   readonly calls?: boolean
-  readonly incremental?: string
   readonly jobs: number
 }
 
@@ -41,7 +40,6 @@ const command = new Command('guards')
   .option('--since <commit>', 'only the lines that have changed since this commit')
   .option('--tests <path...>', 'run these files or directories instead of the related tests')
   .option('--calls', 'also remove each statement that is a call')
-  .option('--incremental <file>', "keep the results in this file, and reuse an earlier run's")
   .option('--jobs <count>', 'number of test processes', parseCount, 1)
   .parse()
 
@@ -63,13 +61,12 @@ async function main(paths: readonly string[], flags: Flags): Promise<void> {
   console.error(`Running these tests, at first with all guards:\n  ${tests.join('\n  ')}`)
   await installMutators(flags.calls === true)
   const results = await new Stryker(optionsFor(scopes, tests, flags)).runMutationTest()
-  console.log(`\n${describeCounts(results)}`)
+  console.log(results.length > 0 ? `\n${describeCounts(results)}` : 'These lines have no guard.')
 }
 
 function optionsFor(scopes: Scope[], tests: string[], flags: Flags): PartialStrykerOptions {
   const tempDirName = mkdtempSync(join(tmpdir(), 'guards-'))
   process.on('exit', () => rmSync(tempDirName, { recursive: true, force: true, maxRetries: 3 }))
-  const { incremental } = flags
   return {
     mutate: scopes.map(({ file, lines }) => (lines ? `${file}:${lines.join('-')}` : file)),
     testFiles: tests,
@@ -90,7 +87,6 @@ function optionsFor(scopes: Scope[], tests: string[], flags: Flags): PartialStry
     dryRunTimeoutMinutes: 30,
     reporters: ['guards'],
     logLevel: 'warn' as NonNullable<PartialStrykerOptions['logLevel']>,
-    ...(incremental === undefined ? {} : { incremental: true, incrementalFile: incremental }),
   }
 }
 
@@ -118,7 +114,7 @@ function changedScopes(commit: string, paths: readonly string[]): Scope[] {
     throw new Error(`${commit} is not a commit of this repository`)
   }
   const within = ['--', ...(paths.length > 0 ? paths : ['src', 'bin'])]
-  for (const path of paths) scopesAt(path)
+  for (const path of paths) scopesAt(path) // Git would ignore a mistyped path
   const format = ['--unified=0', '--no-prefix', '--no-color', '--no-ext-diff']
   const untracked = git('ls-files', '--others', '--exclude-standard', ...within).split('\n')
   return [
