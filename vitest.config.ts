@@ -1,4 +1,4 @@
-import { delimiter, dirname, join, relative } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
 import { filesOf, runsAlone } from './test/suites.ts'
 import { COMPILER_FLAGS } from './test/support/runner/compiler-flags.ts'
@@ -28,7 +28,7 @@ const BUILT: Plugin = {
 /** Clusters are waited for half the time: three files at once keep two cores busy. */
 const WORKERS = Number(process.env.WORKERS ?? 3)
 
-const { SUITE, ALL, LONG, CI, TIMES, CPU_GROUPS } = process.env
+const { SUITE, ALL, LONG, CI, TIMES } = process.env
 const FILES = filesOf(SUITE)
 const isAlone = (file: string): boolean => runsAlone(file, Boolean(ALL || LONG))
 const isSlowRun = Boolean(SUITE || ALL || LONG)
@@ -83,7 +83,7 @@ export default defineConfig({
           ...SETTINGS,
           name: 'alone',
           include: FILES.filter(isAlone),
-          maxWorkers: CPU_GROUPS?.split(delimiter).length ?? 1,
+          fileParallelism: false,
           sequence: { groupOrder: 2 },
         },
       },

@@ -32,6 +32,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/token/follower-leases',
     'simulation/token/splits',
     'simulation/token/relay',
+    'simulation/token/late-answer',
     'simulation/token/catching-up',
     'simulation/token/moves',
     'simulation/token/formation',
@@ -135,9 +136,6 @@ export const ALONE: readonly string[] = [
   'test/unit/io/',
 ]
 
-/** The emulated guest needs a whole core, so the release gate runs it before the other files that run alone. */
-export const GUEST_FILE = 'test/compat/package/power-cut.test.ts'
-
 /**
  * These run alone if they include their long tests. A fleet of machines takes both cores, so that
  * servers can miss their timeouts, in the fleet and in the tests beside it.
@@ -152,10 +150,12 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
   'test/e2e/advice.test.ts',
+  'test/e2e/config-lists.test.ts',
   'test/e2e/auth/random-cluster.test.ts',
   'test/e2e/http/store-node.test.ts',
   'test/e2e/membership.test.ts',
   'test/e2e/resharding.test.ts',
+  'test/e2e/scenarios.test.ts',
 ]
 
 export function onlyComputes(file: string): boolean {

@@ -13,10 +13,10 @@ export interface Step {
 const IN_GROUP = '[ -z "$0" ] || echo $$ >"$0/cgroup.procs" && exec "$@"'
 
 /**
- * @param group The step's CPU group, if it has one.
+ * @param group The step's CPU group; empty if it has none.
  * @returns whether the step passed, or null if a signal has interrupted the step.
  */
-export async function runStep({ args, env }: Step, group = ''): Promise<boolean | null> {
+export async function runStep({ args, env }: Step, group: string): Promise<boolean | null> {
   const child = spawn('sh', ['-c', IN_GROUP, group, process.execPath, ...args], {
     cwd: ROOT,
     stdio: 'inherit',

@@ -22,11 +22,11 @@ export class BridgedMachine extends Container {
 
   /** @param deb A file in the image's /root. */
   async install(image: Container, deb = 'raftcached_*.deb'): Promise<void> {
-    await this.copyFrom(image)
+    await this.copyFrom(await image.withPackage(deb))
     await this.#bridge.addCable(this.name, this.network, this.address)
     await this.start()
     // Debian's installer writes this line.
-    await this.run(`echo 127.0.1.1 ${this.name} >> /etc/hosts; dpkg -i /root/${deb}`)
+    await this.run(`echo 127.0.1.1 ${this.name} >> /etc/hosts`)
   }
 
   /** Boots a copy of another machine's disk, with a machine ID of its own, as a cloud does. */

@@ -1,7 +1,7 @@
 /** A machine that runs at native speed, under systemd-nspawn. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ROOT } from '../../support/root.ts'
@@ -12,6 +12,7 @@ export class Container extends DebianMachine {
   readonly #network: string
   /** The container's first process, by the host's numbering; 0 while there is none. */
   #init = 0
+  readonly #installed = new Map<string, Promise<Container>>()
   #ended: Promise<unknown> = Promise.resolve()
 
   /** @param network The path of a network namespace. Without one, the machine has only loopback. */
@@ -24,6 +25,23 @@ export class Container extends DebianMachine {
   async build(files: readonly string[], system?: System): Promise<void> {
     await installDebian(this.root, files, system)
     await execute('chroot', [this.root, 'systemctl', 'mask', 'console-getty'])
+  }
+
+  /**
+   * Each installation writes over 100 MB, which delays the syncs of the tests beside it.
+   * @param deb A file in /root, or a pattern.
+   * @returns a copy of this image in which the package is installed. It is made only once.
+   */
+  withPackage(deb: string): Promise<Container> {
+    const install = async (): Promise<Container> => {
+      const copy = new Container(mkdtempSync(`${this.root}-`))
+      await copy.copyFrom(this)
+      await execute('chroot', [copy.root, 'sh', '-c', `dpkg -i /root/${deb}`])
+      return copy
+    }
+    const installed = this.#installed.get(deb) ?? install()
+    this.#installed.set(deb, installed)
+    return installed
   }
 
   /** The original must not be running. */

@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
+import { sampleOf } from '../../support/sample.ts'
 import { Container } from './container.ts'
 import { canBootWith } from './debian.ts'
 import { useSite } from './site.ts'
@@ -93,8 +94,8 @@ function defineTests() {
 
   if (!HAS_LONG_TESTS) return
 
-  test('twenty takeovers of a full memcached, and their undos, lose nothing', SLOW, async () => {
-    for (let round = 0; round < 20; round++) {
+  test('repeated takeovers of a full memcached, and their undos, lose nothing', SLOW, async () => {
+    for (const _round of sampleOf(Array.from({ length: 20 }))) {
       await guest.run('perl /root/application.pl pages 2000')
       expect(await stats()).toMatch(/^STAT evictions [1-9]/m)
       await switchWith('--replace')

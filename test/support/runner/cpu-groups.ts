@@ -19,11 +19,6 @@ export function createCpuGroup(isIdle = false): string {
   return group
 }
 
-/** Moves this process into the group, and with it the processes that it starts afterwards. */
-export function enterCpuGroup(group: string): void {
-  writeFileSync(join(group, 'cgroup.procs'), `${process.pid}`)
-}
-
 function remove(group: string): void {
   try {
     rmdirSync(group)
