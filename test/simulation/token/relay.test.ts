@@ -364,7 +364,7 @@ test('a machine that joins serves before it has received the data', async () => 
     member.host.isLoadDelayed = () => false
     await site.until(() => Boolean(member.replica?.raft.leaderId))
     expect(diagnose(await observeAt(member)).map(({ code }) => code)).toEqual(['serverStarting'])
-    expect(await say('stats settings\r\n')).toMatch(/^SERVER_ERROR this server is starting/)
+    expect(await say('stats settings\r\n')).toMatch(/^SERVER_ERROR this server has not loaded/)
     await finishLoading()
   }
   expect(await expectUnnoticed(fetchSlowly)).toBeLessThan(300)
