@@ -104,6 +104,7 @@ function unmatchedKeep({ samples }: Observation, shards: readonly ObservedShard[
 export function accessOf(observation: Observation): NamedAccess[] {
   const { status, told, balancers, silences, peerLogins } = observation
   const loginOf = (id: string) => {
+    if (silences.get(id)?.hasNoUsers) return { login: false }
     const login = silences.get(id)?.code === 'loginRequired' || peerLogins?.get(id)
     return login === undefined ? undefined : { login }
   }

@@ -30,6 +30,8 @@ export type QueryFailure = Omit<HealthCondition, 'code'> & {
     | 'loginRequired'
     | 'connectionsFull'
     | 'statsUnavailable'
+  /** The server has refused a relayed login, because it requires none. */
+  readonly hasNoUsers?: true
 }
 
 export interface BalancerAnswer {

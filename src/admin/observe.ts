@@ -7,6 +7,7 @@ import { ask } from '../client/balancer-client.ts'
 import { LoginError } from '../client/login.ts'
 import { type Address, type Io, sleep, TlsError } from '../io/io.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
+import { NO_USERS } from '../protocol/cluster/tunnel.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { parseStats, type StatLines } from '../protocol/memcached/stat-lines.ts'
 import type { ClusterAccess } from './cluster.ts'
@@ -155,6 +156,7 @@ function silenceOf(error: unknown): QueryFailure {
   if (cause instanceof TlsError) return { code: 'statsUnavailable', text }
   if (!(cause instanceof LoginError)) return { code: 'serverUnreachable', text }
   const kind = errorReplyOf(cause.reply)?.kind
+  if (cause.reply === NO_USERS) return { code: 'statsUnavailable', text, hasNoUsers: true }
   if (kind === 'unauthenticated') return { code: 'loginRequired', text }
   return { code: kind === 'connectionsFull' ? 'connectionsFull' : 'statsUnavailable', text }
 }

@@ -39,6 +39,8 @@ test('the status and the metrics report that logins differ, until the last membe
   expect.soft(stdout).toMatch(/^.*: running, with 1 warning\n/)
   expect.soft(stdout).toContain('not all servers require a login')
   expect(code).toBe(1)
+  const atOther = ['status', '--server', `127.0.0.1:${others[0]?.cport}`, '--auth-file', users]
+  expect.soft((await tryCli('store', atOther)).stdout).toContain('not all servers require a login')
   await untilMetric(1)
 
   for (const other of others) await restart(other)

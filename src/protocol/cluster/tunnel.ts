@@ -15,6 +15,10 @@ import {
 } from './shape.ts'
 import { MEMBERS_MAX, SERVER_ADDRESS } from './status.ts'
 
+/** Refuses a `loggedIn` tunnel. Commands match this text, so it is frozen. */
+export const NO_USERS =
+  'SERVER_ERROR this member has no users, unlike the member that was asked: give all the same --auth-file'
+
 export const TUNNEL = {
   /** The client protocol follows, with all permissions. */
   admin: 'A',

@@ -21,6 +21,7 @@ import {
   CHECK_MS,
   JOIN_CHECK,
   type MemberFacts,
+  NO_USERS,
   PEER_PONG,
   type PeerState,
   PING_MS,
@@ -29,8 +30,6 @@ import {
 import { answerWithState } from '../peer-list/peer-list.ts'
 
 const CHECK_BYTES_MAX = 1_024
-const NO_USERS =
-  'SERVER_ERROR this member has no users, unlike the member that was asked: give all the same --auth-file\r\n'
 
 export interface TunnelsOptions {
   readonly io: Io
@@ -80,7 +79,7 @@ export class Tunnels {
       handler = given
     }
     if (kind === TUNNEL.loggedIn && !hasUsers) {
-      stream.write(NO_USERS)
+      stream.write(`${NO_USERS}\r\n`)
       const linger = endStream(stream, io.timers)
       handle({ ...handler, onClose: () => linger.cancel() })
     } else serve(streamView(stream, { handle }), kind === TUNNEL.admin)
