@@ -226,6 +226,8 @@ function filled(
   const isIdentified = answering.has(id) && (told.has(id) || samples.has(id))
   const isSilent = silences.has(id) && silences.get(id)?.code !== 'serverSlow'
   const isAnswering = answering.has(id) || (isSilent && !whyOffline(observation) ? false : null)
+  // A new leader counts every voter as alive at first, even before the voter has replied.
+  const isUnheard = voter && isAnswering === false && fill('lastIndex') === 0
   const zone = heard.zone ?? self?.zone
   return {
     id,
@@ -242,7 +244,7 @@ function filled(
     commitIndex: fill('commitIndex'),
     appliedIndex: fill('appliedIndex'),
     lastHeardMsAgo: fill('lastHeardMsAgo'),
-    alive: isIdentified || (fill('alive') ?? isAnswering),
+    alive: isIdentified || (!isUnheard && (fill('alive') ?? isAnswering)),
     note: withNote?.note ?? null,
     conditions: withNote ? memberConditions(withNote) : [],
     ...(zone === undefined ? {} : { zone }),

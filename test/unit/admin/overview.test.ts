@@ -239,6 +239,13 @@ describe('problems', () => {
     expect(problems[0]?.text).toBe('server 00000002, 10.0.0.1:7002, did not answer within 1000 ms')
   })
 
+  test('a silent voter that a new leader has never heard is not alive', () => {
+    const silences = new Map([['00000002', { ...REFUSED, text: 'did not answer within 1000 ms' }]])
+    const aliveAt = (lastIndex: number) => shown(2, { ...one({ lastIndex }), silences })?.alive
+    expect(aliveAt(0)).toBe(false)
+    expect(aliveAt(1_000)).toBe(true)
+  })
+
   test('a nearly full disk is reported once', () => {
     const samples = new Map([['00000002', sample(1, { disk_free: 1, disk_kept_free: 300 })]])
     const note = 'out of disk space: 0 KiB free, 0 KiB kept'
