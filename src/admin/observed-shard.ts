@@ -226,7 +226,7 @@ function filled(
   const isIdentified = answering.has(id) && (told.has(id) || samples.has(id))
   const isSilent = silences.has(id) && silences.get(id)?.code !== 'serverSlow'
   const isAnswering = answering.has(id) || (isSilent && !whyOffline(observation) ? false : null)
-  // A new leader counts every voter as alive at first, even before the voter has replied.
+  // A new leader initially counts every voter as alive, even before the voter has replied.
   const isUnheard = voter && isAnswering === false && fill('lastIndex') === 0
   const zone = heard.zone ?? self?.zone
   return {
