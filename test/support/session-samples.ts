@@ -1,9 +1,20 @@
 /** Keys and values as the programs without a prefix make them. Values are latin1 strings. */
-import { createCipheriv } from 'node:crypto'
+import { type Cipheriv, createCipheriv } from 'node:crypto'
+import { expect } from 'vitest'
+
+/** Test files share this module in a varying order, so each test has a stream of its own. */
+const streams = new Map<string, Cipheriv>()
 
 /** The same bytes in every run. */
-const stream = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16))
-const randomBytes = (length: number) => stream.update(Buffer.alloc(length))
+function randomBytes(length: number): Buffer {
+  const { testPath, currentTestName } = expect.getState()
+  const name = `${testPath} ${currentTestName}`
+  const stream =
+    streams.get(name) ?? createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16))
+  streams.set(name, stream)
+  return stream.update(Buffer.alloc(length))
+}
+
 const hex = (bytes: number) => randomBytes(bytes).toString('hex')
 const laravelId = () => randomBytes(60).toString('base64').replace(/[/+=]/g, '').slice(0, 40)
 const phpId = (length: number) =>
