@@ -11,6 +11,7 @@ const OUTLINES: readonly (readonly [Alphabet, RegExp])[] = [
   ['tomcat', TOMCAT_KEY],
   ['hex', /^(.*?)([0-9a-f]{20,})$/s],
   ['base64url', /^(.*?)([\w-]{20,})$/s],
+  ['php64', /^()([A-Za-z0-9,-]{20,})$/],
 ]
 /** So many characters of base64url lack a hyphen and an underscore three times in a million. */
 const ALNUM_CHARACTERS_MIN = 400

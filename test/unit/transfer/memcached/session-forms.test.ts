@@ -31,6 +31,12 @@ test.each(PROGRAMS)('a session of $software is kept as $form', async (program) =
   }
 })
 
+test('a session is recognized although its ID has a comma near the end', async () => {
+  const key = 'qycWHcQjr3QirYuvcBPDRf0oc5VizSx,HY9zwKBDPcjwknAw'
+  const { forms } = await adviceFor({ [key]: programOf('{php64:48}').value(key) })
+  expect(forms).toEqual(['{php64:48}'])
+})
+
 test('the sessions of all programs are kept together', async () => {
   const sessions = Object.assign({}, ...PROGRAMS.map((each) => sessionsOf(each, 50)))
   const { forms, isVolatile } = await adviceFor(sessions)
