@@ -7,7 +7,7 @@
  */
 
 /** The version of this program. */
-export const PROTOCOL = 17
+export const PROTOCOL = 18
 
 /** The oldest version that a peer may speak. */
 export const OLDEST_PEER_PROTOCOL = 6
@@ -108,4 +108,6 @@ export const SINCE = {
   keyForms: 17,
   /** The tunnel `state`, and `isForming` in the configuration (discovery/peer-list). */
   peerLists: 17,
+  /** Every leader sends heartbeats often enough for `suspectMs` (raft.ts), and marks them during a snapshot. */
+  quickFailover: 18,
 } as const

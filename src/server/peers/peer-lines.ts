@@ -73,6 +73,7 @@ export function lineOf(message: PeerMessage): string | null {
     }
     case 'heartbeat':
     case 'confirm': {
+      if (message.type === 'heartbeat' && message.isSendingSnapshot) return null // sent as JSON
       const line = `${message.type} ${message.term} ${message.commitIndex} ${message.round}`
       const hasTime = message.type === 'heartbeat' && message.timeMs !== undefined
       return hasTime ? `${line} ${message.timeMs}` : line

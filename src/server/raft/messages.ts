@@ -60,6 +60,8 @@ export const RAFT_DATAGRAMS = {
     ...HEARTBEAT,
     /** The leader's log time. Since version 15. */
     timeMs: optional(isCount),
+    /** Asks the followers to suspect this leader only after the long timeout. Since version 18. */
+    isSendingSnapshot: optional(isBoolean),
   },
   heartbeatResp: HEARTBEAT_RESP,
   /** The leader has stepped down, after hearing no quorum for `silentMs`. Since version 15. */

@@ -28,6 +28,7 @@ export const REQUEST_TIMEOUT_MS = 2_000
 /** Slower than the defaults, in the same proportions, so that a simulated minute costs less CPU. */
 const SLOWED_TIMING: Omit<RaftTiming, 'batchBytes'> = {
   heartbeatMs: 400,
+  suspectMs: 1_000,
   electionTimeoutMs: 1_200,
   quorumTimeoutMs: 2_000,
   campaignTimeoutMs: 300,
@@ -40,6 +41,7 @@ const SLOWED_TIMING: Omit<RaftTiming, 'batchBytes'> = {
 const FAST_TIMING: Omit<RaftTiming, 'batchBytes'> = {
   ...SLOWED_TIMING,
   heartbeatMs: 100,
+  suspectMs: 250,
   electionTimeoutMs: 300,
   quorumTimeoutMs: 1_000,
   campaignTimeoutMs: 150,
