@@ -8,7 +8,12 @@
 import { askBalancers } from '../client/balancer-client.ts'
 import { addressOf } from '../client/cluster/status-reply.ts'
 import { isSuccessor, originOf } from '../protocol/cluster/cluster-id.ts'
-import { SETTINGS, type SettingValues, withSetting } from '../protocol/cluster/settings.ts'
+import {
+  SETTINGS,
+  type SettingValues,
+  withPortableReads,
+  withSetting,
+} from '../protocol/cluster/settings.ts'
 import { clusterOfGroup, type LostShard } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import type { ClusterAccess } from './cluster.ts'
@@ -54,7 +59,7 @@ async function fetchSettings(
       const word = setting.canonical(stats.get(setting.stat) ?? '')
       if (word !== null && word !== setting.defaultWord) values = withSetting(values, setting, word)
     }
-    return values
+    return withPortableReads(values)
   }
   return askBalancers(servers, addresses, 'stats settings', read, 'server').catch(() => undefined)
 }

@@ -39,6 +39,8 @@ export interface MemberStats {
   readonly keystoreBytes: number | null
   /** Client connections, including that of the query. */
   readonly connections: number | null
+  /** For how many more seconds it waits longer for a silent leader, after a false suspicion; otherwise null. */
+  readonly backOffS: number | null
   /** Requests of the clients that are connected to this server. */
   readonly readsPerSecond: number | null
   readonly writesPerSecond: number | null
@@ -71,6 +73,7 @@ export function statsOf({ samples, before }: Observation, id: string): MemberSta
     logBytes: stat('log_bytes'),
     keystoreBytes: stat('keystore_bytes'),
     connections: stat('curr_connections'),
+    backOffS: stat('failover_back_off'),
     readsPerSecond: rateOf(before.get(id), sample, READS),
     writesPerSecond: rateOf(before.get(id), sample, WRITES),
   }

@@ -82,6 +82,7 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
   const facts = [
     ...(shards?.map(describeShard) ?? [membership === null ? null : `membership: ${membership}`]),
     reads === null ? null : `reads: ${readsOf(shards ?? []) ?? reads}`,
+    describeBackOffs(members),
     ...byVersion(members).map(([version, those]) => {
       return `${version}: ${those.map(({ id, uptimeS }) => `${id} up ${known(uptimeS, secondsText)}`).join(', ')}`
     }),
@@ -90,6 +91,12 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
     ...describePeerTransports(overview.gates),
   ]
   return facts.filter((fact) => fact !== null).flatMap((fact) => wrapped(fact, look.columns))
+}
+
+function describeBackOffs(members: readonly MemberOverview[]): string | null {
+  const each = members.flatMap(({ id, backOffS }) => (backOffS ? `${id} for ${backOffS} s` : []))
+  if (each.length === 0) return null
+  return `failover: slower, because a leader has paused; backed off: ${each.join(', ')}`
 }
 
 function describeRuntimes(members: readonly MemberOverview[]): string | null {

@@ -136,6 +136,11 @@ function writeCluster(out: Exposition, replica: Replica): void {
   }
   out.gauge('raftcached_term', 'Current Raft term.', raft.term)
   out.counter('raftcached_leader_changes_total', 'Leaders seen since startup.', leaderCount)
+  out.gauge(
+    'raftcached_failover_backed_off',
+    'Whether this server waits longer for a silent leader, because a leader has paused in the last minute.',
+    raft.backOffMs > 0,
+  )
   out.gauge('raftcached_members', 'Members of this shard.', members.length)
   const voters = members.filter(({ voter }) => voter)
   out.gauge('raftcached_voters', 'Voting members of this shard.', voters.length)

@@ -402,7 +402,7 @@ export class ShardCoordinators {
       leader: leader?.id ?? null,
       whyNoLeader: this.whyNoLeader(nowMs),
       membership: leader?.membership ?? null,
-      reads: leader?.reads ?? null,
+      reads: leader?.hasCacheLeases ? ('cache-lease' as const) : (leader?.reads ?? null),
       members: this.#coordinators.flatMap((coordinator) => coordinator.status(nowMs)),
       ...(this.leaders(nowMs).some(({ isSingle }) => isSingle) ? { isSingle: true } : {}),
     }

@@ -18,7 +18,7 @@ import {
   STILL_EVICTS,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { Changed } from '../protocol/cluster/settings.ts'
-import { areSameSettings } from '../protocol/cluster/settings.ts'
+import { areSameSettings, withDefaultReads } from '../protocol/cluster/settings.ts'
 import {
   describeChanged,
   describeOverridden,
@@ -203,15 +203,23 @@ export async function lead(
  * Applies the options of a former single server that now has `--peers`, as `invite` would prepare it.
  * Once other servers have joined, only `raftcached config` changes the settings.
  */
-export async function adoptOptions(io: Io, replica: Replica, given: StartOptions): Promise<void> {
+export async function adoptOptions(
+  io: Io,
+  replica: Replica,
+  given: StartOptions,
+  spoken = PROTOCOL,
+): Promise<void> {
   const { raft, admin, machine, clocks } = replica
   const { members, startOptions: record } = raft.config
   if (!record || members.length > 1) return
   // A volatile cache has spared the kept keys in a flush, which now takes cache mode.
   const isCacheMode = given.isCacheMode ?? (record.isVolatile || undefined)
   const options = { ...given, isCacheMode, isVolatile: undefined, persistsSessions: undefined }
+  // Possible sessions are evictable from now on, so a lease would serve them.
+  const choosesReads = !record.persistsSessions && spoken >= SINCE.cacheLeases
   await repeatUntilDone(io, () => {
-    const next = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
+    const asked = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
+    const next = choosesReads ? withDefaultReads(asked) : asked
     const protocol = Math.max(configProtocol(next), protocolForSettings(next))
     if (!areSameAtStart(next, raft.config)) admin.changeConfig({ ...next, protocol })
     return { isDone: areSameAtStart(next, machine.config), why: 'the settings are not logged' }

@@ -36,7 +36,7 @@ import {
   shaped,
 } from './shape.ts'
 import { isShardCount, isShardIndex, PLAN, SHARD_POSITION, SHARDS_MAX } from './shard-state.ts'
-import { CLIENT_ACCESS, RAFT_ROLES, READ_MODES, SERVER_ADDRESS } from './status.ts'
+import { CLIENT_ACCESS, RAFT_ROLES, SERVER_ADDRESS } from './status.ts'
 import { SINCE } from './versions.ts'
 
 /** The maximum number of servers that a load balancer tracks per shard. */
@@ -124,8 +124,10 @@ const REPORT = {
   olderBalancers: optional(listOf(isName, BALANCERS_MAX)),
   /** The peer protocol version (versions.ts); absent before version 3. */
   protocol: optional(isCount),
-  /** Only a leader sends this field and the next three. */
-  reads: optional(oneOf(...READ_MODES)),
+  /** Only a leader sends this field and the next four. Older load balancers reject any other value. */
+  reads: optional(oneOf('quorum', 'lease')),
+  /** With `quorum`: the read mode is `cache-lease`. */
+  hasCacheLeases: optional(isBoolean),
   /** The membership change in progress, or the reason why there is none. */
   membership: optional(isText),
   members: optional(listOf(shaped(MEMBER_NOTE), SERVERS_MAX)),
@@ -147,6 +149,7 @@ const DETAILS = [
   'access',
   'olderBalancers',
   'reads',
+  'hasCacheLeases',
   'was',
 ] as const
 const BRIEF_WAITS_MAX = 60

@@ -8,14 +8,17 @@ import { ITEM_SIZE_BOUNDS, ITEM_SIZE_MAX } from '../bounds.ts'
 import { canonicalUint32 } from '../numbers.ts'
 import { type EvictionLists, isEvicting } from './eviction-settings.ts'
 import { isCount, oneOf, optional, type Shaped } from './shape.ts'
-import { READ_MODES } from './status.ts'
+import { READ_MODES, type ReadMode } from './status.ts'
 import { OLDEST_PEER_PROTOCOL, SINCE } from './versions.ts'
 
 export const SETTING_VALUES = {
   /** Maximum value size in bytes. */
   itemSizeMax: optional(isCount),
-  /** `lease` enables lease reads and voters' promises. Absent: a quorum confirms all reads. */
-  reads: optional(oneOf('lease')),
+  /**
+   * Which reads use leases; see `leaseScopeOf`. Absent: none do, and nobody has chosen `quorum`.
+   * Versions before 18 reject a configuration with any value but `lease`.
+   */
+  reads: optional(oneOf(...READ_MODES)),
   /** `on`: fills do not wait for the disk, and `flush_all` removes only evictable items. */
   cacheMode: optional(oneOf('on')),
   /** `evict`: as a last resort, the least used kept items are evicted. Absent: writes are refused. */
@@ -37,6 +40,7 @@ type Field = keyof SettingValues
 interface Situation {
   readonly eviction: EvictionLists | undefined
   readonly isStandalone: boolean
+  readonly isSharded: boolean
   /** Whether the data directory may be a copy, which a member of a cluster would not serve. */
   readonly isUnconfirmed: boolean
 }
@@ -50,6 +54,8 @@ export interface Setting {
   readonly field: Field
   /** The peer protocol version that all members need. */
   readonly since: number
+  /** The same for the values that were added later. */
+  readonly sinceOf?: Readonly<Record<string, number>>
   /** A value is one word in requests and statistics. */
   readonly defaultWord: string
   /** Whether the word is a number of bytes, which an operator may type with a unit. */
@@ -66,6 +72,13 @@ export interface Setting {
   readonly describe: (word: string) => string
   readonly help: readonly string[]
 }
+
+const READ_MODE_TEXTS: Readonly<Record<string, string>> = {
+  quorum: 'a majority of the machines confirms each read',
+  'cache-lease':
+    'each machine answers hits of cached keys from its own memory, and a majority confirms all other reads',
+  lease: 'each machine answers from its own memory, also for kept keys, which relies on clocks',
+} satisfies Record<ReadMode, string>
 
 export const SETTINGS = [
   {
@@ -97,20 +110,24 @@ export const SETTINGS = [
     title: 'read mode',
     field: 'reads',
     since: OLDEST_PEER_PROTOCOL,
+    sinceOf: { 'cache-lease': SINCE.cacheLeases },
     defaultWord: 'quorum',
     canonical: (word) => READ_MODES.find((mode) => mode === word) ?? null,
     rule: `the read mode is one of ${READ_MODES.join(', ')}`,
-    stored: (word) => (word === 'lease' ? word : undefined),
+    whyRefused: (word, { isSharded }) =>
+      word === 'cache-lease' && isSharded
+        ? 'cache-lease needs a cluster without shards: choose quorum or lease'
+        : null,
+    stored: (word) => READ_MODES.find((mode) => mode === word),
     joined: (words) => (words.every((word) => word === 'lease') ? 'lease' : 'quorum'),
-    describe: (mode) =>
-      mode === 'lease'
-        ? 'lease, the leader answers alone for as long as nobody else can be elected'
-        : `${mode}, a majority of the machines confirms each read`,
+    describe: (mode) => [mode, READ_MODE_TEXTS[mode] ?? []].flat().join(', '),
     help: [
-      'quorum (default): a majority of the machines confirms each read. This does not',
-      'depend on clocks.',
-      'lease: servers answer hits from their own memory, which is faster. Clock rates',
-      'must agree within 10 %, and failover takes up to 600 ms longer.',
+      'quorum: a majority of the machines confirms each read. This does not depend on',
+      'clocks. It is the default, unless invite or --peers has chosen cache-lease.',
+      'cache-lease: servers answer hits of cached keys from their own memory. All other',
+      'reads are as under quorum. It needs cache mode and a kept prefix or form.',
+      'lease: servers answer kept keys from their own memory too. Clock rates must',
+      'agree within 10 %, and a failover takes about a second.',
     ],
   },
   {
@@ -227,7 +244,30 @@ export function joinedSettings(all: readonly SettingValues[]): SettingValues {
     if (all.every((each) => each[setting.field] === undefined)) continue
     values = withSetting(values, setting, setting.joined(all.map((each) => wordOf(setting, each))))
   }
-  return values
+  return withPortableReads(values)
+}
+
+/** Drops a value of `reads` that versions before 18 would reject. Shards have no use for those values. */
+export function withPortableReads<T extends SettingValues>(values: T): T {
+  const { reads, ...rest } = values
+  return reads === 'lease' ? values : (rest as T)
+}
+
+/** Whether a cached key is no session, so that `cache-lease` may serve its hits under a lease. */
+export function suitsCacheLeases(settings: {
+  readonly cacheMode?: 'on' | undefined
+  readonly eviction?: EvictionLists | undefined
+}): boolean {
+  const { cacheMode, eviction } = settings
+  return cacheMode === 'on' && Boolean(eviction?.keep.length || eviction?.keepId?.length)
+}
+
+/** The settings with the read mode that a new cluster gets, unless an operator has chosen a mode. */
+export function withDefaultReads<T extends SettingValues & { readonly eviction?: EvictionLists }>(
+  settings: T,
+): T {
+  const isWanted = settings.reads === undefined && suitsCacheLeases(settings)
+  return isWanted ? { ...settings, reads: 'cache-lease' } : settings
 }
 
 /** Whether a change is committed, and if not, why. */

@@ -250,8 +250,9 @@ export function bootstrapSettings(options: StartOptions, unixMs: number): Stored
 
 /** The peer protocol version that members need for these settings; 0 if any will do. */
 export function protocolForSettings(settings: StoredSettings): number {
-  const { eviction, cacheMode, whenFull } = settings
+  const { eviction, cacheMode, whenFull, reads } = settings
   return Math.max(
+    reads && reads !== 'lease' ? SINCE.cacheLeases : 0,
     whenFull ? SINCE.whenFull : 0,
     cacheMode ? SINCE.cacheMode : 0,
     eviction ? protocolForLists(eviction) : 0,

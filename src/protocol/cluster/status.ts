@@ -28,8 +28,8 @@ import {
   shaped,
 } from './shape.ts'
 
-/** How reads are confirmed: by a quorum each time, or by the leader alone under a lease. */
-export const READ_MODES = ['quorum', 'lease'] as const
+/** How reads are confirmed: by a quorum each time, by leases, or by leases only for hits of cached keys. */
+export const READ_MODES = ['quorum', 'lease', 'cache-lease'] as const
 export type ReadMode = (typeof READ_MODES)[number]
 
 /** The most members of a shard, voters and learners together. */
@@ -161,7 +161,7 @@ const CLUSTER_STATUS = {
   whyNoLeader: orNull(isText),
   /** The membership change in progress, or the reason why there is none. */
   membership: orNull(isText),
-  /** How reads are confirmed: `quorum` or `lease`. */
+  /** How reads are confirmed: `quorum`, `cache-lease` or `lease`. */
   reads: optional(orNull(extensible<ReadMode>())),
   /** The members of all shards. */
   members: listOf(shaped(MEMBER_STATUS), LISTED_MAX),

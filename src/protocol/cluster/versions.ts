@@ -110,4 +110,6 @@ export const SINCE = {
   peerLists: 17,
   /** Every leader sends heartbeats often enough for `suspectMs` (raft.ts), and marks them during a snapshot. */
   quickFailover: 18,
+  /** The setting `reads` may be `cache-lease`, or a recorded `quorum`. */
+  cacheLeases: 18,
 } as const

@@ -134,13 +134,15 @@ export class ReadQueue {
   /**
    * The items in which this key can be read immediately; null if the read must wait.
    * @param allKeys Given if the read may have further keys; null if some are not decoded yet.
+   * @param isPlain Whether the read sets no expiry, and creates no item.
    */
-  itemsNow(key: string, allKeys?: readonly string[] | null): Items | null {
+  itemsNow(key: string, allKeys?: readonly string[] | null, isPlain = true): Items | null {
     if (!this.#isClear) return null
     const { store, client } = this.context
     this.#canReadNow ??= store.canReadNow(client)
     const isConfirmed =
-      this.#canReadNow || (allKeys !== null && store.canReadLeased(allKeys ?? [key], client))
+      this.#canReadNow ||
+      (allKeys !== null && store.canReadLeased(allKeys ?? [key], client, isPlain))
     return isConfirmed ? store.localView.itemsFor(key) : null
   }
 
@@ -162,7 +164,9 @@ export class ReadQueue {
   add(read: Read, keys: readonly string[], touch: Options | null = null): void {
     const { store } = this.context
     const allKeys = read.keys?.hasMore ? null : keys
-    const items = this.itemsNow(read.key, allKeys) ?? (touch && this.#itemsToTouch(read.key, touch))
+    const items =
+      this.itemsNow(read.key, allKeys, read.pinning !== null) ??
+      (touch && this.#itemsToTouch(read.key, touch))
     if (items) return this.#execute(read, items, store.localView)
     // A read that may take long gets its own batch, so that it delays no earlier read.
     const isAlone = store.isSharded && keys.some((key) => store.isUnavailable(key))

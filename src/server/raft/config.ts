@@ -1,5 +1,6 @@
 /** Pure functions on a configuration: voters, quorums and allowed changes. */
 
+import { suitsCacheLeases } from '../../protocol/cluster/settings.ts'
 import { quorumSize } from '../../protocol/cluster/status.ts'
 import { FIRST_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { Config, ConfigMember, ServerId } from './types.ts'
@@ -14,6 +15,17 @@ export function configProtocol({ protocol = FIRST_PROTOCOL }: Config): number {
 /** Whether an entry may hold several commands. */
 export function mayGroup(config: Config): boolean {
   return configProtocol(config) >= SINCE.groups
+}
+
+/** The reads that a lease may confirm. */
+export type LeaseScope = 'none' | 'cachedHits' | 'all'
+
+export function leaseScopeOf(config: Config): LeaseScope {
+  const { reads, shard, members } = config
+  if (reads === 'lease') return 'all'
+  // A server without peers needs no lease, and would wait for its promise at each start.
+  const isUseful = reads === 'cache-lease' && !shard && members.length > 1
+  return isUseful && suitsCacheLeases(config) ? 'cachedHits' : 'none'
 }
 
 export function voterIds(config: Config): ServerId[] {

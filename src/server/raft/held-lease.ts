@@ -4,6 +4,11 @@ import type { LeaseResp } from './messages.ts'
 
 const ASK_AGAIN_MS = 50
 
+/** Whether a grant lasts until its earliest renewal can arrive. A shorter grant would mostly delay writes. */
+export function outlastsRenewal(grantMs: number, roundTripMs: number): boolean {
+  return grantMs * (1 - CLOCK_RATE_MARGIN) > ASK_AGAIN_MS + roundTripMs
+}
+
 interface Request extends Moment {
   readonly id: number
 }

@@ -1,10 +1,10 @@
 /**
  * The leader lease: how long a leader may serve reads without confirming its leadership.
  *
- * A voter that acknowledges a heartbeat round promises to withhold its vote for one election
- * timeout on its own clock. The promise starts after the round was sent, so no other leader can be
- * elected, or commit anything, within one election timeout of the *send* time. The lease is shorter
- * than that by a margin, because the voter's clock may run faster.
+ * A voter that acknowledges a heartbeat round promises to withhold its vote for a fixed time on its
+ * own clock. The promise starts after the round was sent, so no other leader can be elected, or commit
+ * anything, within that time of the *send* time. The lease is shorter than the promise by a margin,
+ * because the voter's clock may run faster.
  *
  * The monotonic clock may stop while a machine is suspended, and the wall clock can be set, so the
  * lease must be valid on both clocks.
@@ -13,7 +13,7 @@
  * The safety argument and its assumptions are in docs/internals/design/reads.md.
  */
 
-/** Tolerated clock drift between voter and leader, as a fraction of the election timeout. */
+/** Tolerated clock drift between voter and leader, as a fraction of the promise. */
 export const CLOCK_RATE_MARGIN = 0.1
 
 export interface Moment {
@@ -21,31 +21,39 @@ export interface Moment {
   readonly wallMs: number
 }
 
+interface Round extends Moment {
+  readonly round: number
+}
+
 export class Lease {
-  readonly #durationMs: number
-  /** Rounds not yet acknowledged by a quorum, oldest first. */
-  #sent: { readonly round: number; readonly at: Moment }[] = []
-  /** The send time of the newest round acknowledged by a quorum. */
-  #since: Moment | null = null
+  #durationMs = 0
+  /** The rounds whose acknowledgements can still give a lease, oldest first. */
+  #sent: Round[] = []
+  /** The newest round acknowledged by a quorum. */
+  #since: Round | null = null
 
-  /** @param electionTimeoutMs How long voters withhold their votes after an acknowledgement. */
-  constructor(electionTimeoutMs: number) {
-    this.#durationMs = electionTimeoutMs * (1 - CLOCK_RATE_MARGIN)
-  }
-
-  /** Records a round that is about to be sent. The clocks must be read before sending. */
-  sent(round: number, monotonicMs: number, wallMs: number): void {
-    // Discard rounds older than the lease duration: their acknowledgements are useless.
-    const isOver = ({ at }: { at: Moment }) => monotonicMs - at.monotonicMs >= this.#durationMs
+  /**
+   * Records a round that is about to be sent. The clocks must be read before sending.
+   * @param promisedMs How long voters withhold their votes after an acknowledgement. It may change only after `end`.
+   */
+  sent(round: number, monotonicMs: number, wallMs: number, promisedMs: number): void {
+    this.#durationMs = promisedMs * (1 - CLOCK_RATE_MARGIN)
+    const isOver = (each: Round): boolean => monotonicMs - each.monotonicMs >= this.#durationMs
     while (this.#sent[0] && isOver(this.#sent[0])) this.#sent.shift()
-    this.#sent.push({ round, at: { monotonicMs, wallMs } })
+    this.#sent.push({ round, monotonicMs, wallMs })
   }
 
   /** Records that a quorum has acknowledged `round` or a later round. */
   confirmed(round: number): void {
-    while (this.#sent[0] && this.#sent[0].round <= round) {
-      this.#since = this.#sent.shift()?.at ?? null
-    }
+    const newest = this.#sent.findLast((each) => each.round <= round)
+    if (newest && newest.round > (this.#since?.round ?? 0)) this.#since = newest
+  }
+
+  /** When a round was sent, or the oldest recorded time for an older round; null without any rounds. */
+  sentMsOf(round: number): number | null {
+    return (
+      (this.#sent.findLast((each) => each.round <= round) ?? this.#sent[0])?.monotonicMs ?? null
+    )
   }
 
   /** Ends the lease and invalidates all rounds sent so far. */

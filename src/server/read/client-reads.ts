@@ -60,13 +60,20 @@ export class ClientReads {
     return true
   }
 
-  /** Like `canReadNow` at a follower, but only for these keys. */
-  canReadLeased(keys: readonly string[], client: ClientPace): boolean {
-    const { policy, metrics } = this.#options
-    if (!this.renewLease()) return false
+  /**
+   * Like `canReadNow`, but only for these keys.
+   * @param isPlain False for a read such as `gat`, which is a write even if it would change nothing.
+   */
+  canReadLeased(keys: readonly string[], client: ClientPace, isPlain: boolean): boolean {
+    const { raft, policy, metrics } = this.#options
+    const { leaseScope } = raft
+    if (leaseScope === 'none') return false
+    if (leaseScope === 'cachedHits' && !(isPlain && policy.areCachedHits(keys))) return false
+    const role = raft.role === 'leader' ? 'leader' : 'follower'
+    if (role === 'follower' && !this.#renewLease()) return false
     this.refreshTime()
     if (!policy.isLeased(keys)) return false
-    metrics.leasedReads.follower++
+    metrics.leasedReads[role]++
     this.#countImmediate('server', client)
     return true
   }
@@ -78,11 +85,16 @@ export class ClientReads {
     if (client) batching.readAnswered(client)
   }
 
+  /** A holder delays commits, so under `cache-lease` only a cached hit renews a lease. */
+  writeArrived(): void {
+    if (this.#options.raft.leaseScope === 'all') this.#renewLease()
+  }
+
   /**
-   * Call it for each request. A follower that is idle or behind lets its lease lapse.
+   * A follower that is idle or behind lets its lease lapse.
    * @returns false if this server has no use for a follower's lease now.
    */
-  renewLease(): boolean {
+  #renewLease(): boolean {
     const { clock, raft, policy, wake } = this.#options
     if (raft.role !== 'follower' || !raft.hasFollowerLeases) return false
     if (this.#isStopping || !policy.mayPin) return false

@@ -5,7 +5,7 @@
  * A read needs two things:
  *
  * 1. **Confirmation** that the applied state includes everything committed before the read began.
- *    That is the same for all keys, except under a follower's lease.
+ *    That is the same for all keys, except under a follower's lease, or a lease for cached hits.
  * 2. **No obstacle** for its key. An obstacle is a change that a client may already expect, but that
  *    is not applied yet: a pending fill, an expiry, an invalidation that waits for disk space, or
  *    the eviction of a stranded item.
@@ -16,6 +16,7 @@
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import { isExpired } from '../keystore/expiry.ts'
+import { PINNED } from '../keystore/item.ts'
 import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, PendingKeys } from '../raft/types.ts'
@@ -76,6 +77,8 @@ export interface ReadFacts {
   isCacheFlushPending(): boolean
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
   isOnlyLeader(): boolean
+  /** Whether a lease guarantees that no later leader exists, for the reads within its scope. */
+  holdsLeaderLease(): boolean
   /** Whether a lease guarantees that this follower's log has every committed entry. */
   holdsFollowerLease(): boolean
   /** Whether this client confirms the leader's term itself. */
@@ -121,9 +124,22 @@ export class ReadPolicy {
     return this.#facts.raft.role === 'leader' || this.#facts.keepsUp()
   }
 
-  /** Whether this follower's lease lets the applied state answer these keys now, and no others. */
+  /** Whether each key has an evictable item, so that its read may rely on clocks under `cache-lease`. */
+  areCachedHits(keys: readonly string[]): boolean {
+    const { machine } = this.#facts.state
+    return keys.every((key) => {
+      const found = machine.items.isEvictableKey(key) ? machine.find(key) : null
+      return found !== null && (found.marks & PINNED) === 0
+    })
+  }
+
+  /** Whether this server's lease lets the applied state answer these keys now, and no others. */
   isLeased(keys: readonly string[]): boolean {
     const facts = this.#facts
+    if (facts.raft.role === 'leader') {
+      const isApplied = facts.state.machine.appliedIndex >= facts.raft.log.commitIndex
+      return isApplied && facts.holdsLeaderLease() && keys.every((key) => this.itemsFor(key))
+    }
     if (!facts.holdsFollowerLease() || !facts.keepsUp()) return false
     if (!facts.unapplied.hasAppliedTerm) return false
     return keys.every((key) => this.#isCurrent(key) && this.itemsFor(key) !== null)

@@ -19,6 +19,7 @@ import {
   type Changed,
   type SettingName,
   settingNamed,
+  withPortableReads,
   withSetting,
   wordOf,
 } from '../../protocol/cluster/settings.ts'
@@ -121,18 +122,28 @@ export class Admin {
     const { config } = this.#options.raft
     const setting = settingNamed(name)
     const value = setting.isSize ? `${word} bytes` : word
-    const isCurrent = wordOf(setting, config) === word
+    const changed = withSetting(config, setting, word)
+    // The record of a chosen `quorum` keeps a later `invite` from choosing another read mode.
+    const mayRecord = configProtocol(config) >= SINCE.cacheLeases && !config.shard
+    const next = word === 'quorum' && !mayRecord ? withPortableReads(changed) : changed
+    const isCurrent = wordOf(setting, config) === word && next.reads === config.reads
+    const since = setting.sinceOf?.[word] ?? setting.since
     const { isStandalone, isUnconfirmed } = this.#options
-    const situation = { eviction: config.eviction, isStandalone, isUnconfirmed }
+    const situation = {
+      eviction: config.eviction,
+      isStandalone,
+      isUnconfirmed,
+      isSharded: Boolean(config.shard),
+    }
     const why = isCurrent ? null : setting.whyRefused?.(word, situation)
     if (why && this.#options.raft.role === 'leader') return { isDone: false, isRefused: true, why }
-    const tooOld = isCurrent ? null : this.#whyUnsupported(setting.since)
+    const tooOld = isCurrent ? null : this.#whyUnsupported(since)
     if (tooOld?.isRefused) return tooOld
     return this.#changeConfigTo({
       isCurrent,
       value,
-      next: withSetting(config, setting, word),
-      since: setting.since,
+      next,
+      since,
       logMessage: `${setting.title} set to ${value}`,
     })
   }

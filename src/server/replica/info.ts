@@ -156,7 +156,7 @@ export class ReplicaInfo {
       ...(shard ? { shards: shard.count } : {}),
       ...(shard?.moves ? { ranges: shard.moves.ranges } : {}),
       ...(plan ? { division: divisionOf(plan) } : {}),
-      ...(raft.role === 'leader' ? { reads: this.readMode, ...members.report() } : {}),
+      ...(raft.role === 'leader' ? { ...reportOfReads(this.readMode), ...members.report() } : {}),
       ...(raft.role === 'leader' && raft.isSingleCopy ? { isSingle: true } : {}),
     }
   }
@@ -187,6 +187,10 @@ export class ReplicaInfo {
       ...(lostServers.length > 0 ? { lostServers } : {}),
     }
   }
+}
+
+function reportOfReads(reads: ReadMode): Pick<Report, 'reads' | 'hasCacheLeases'> {
+  return reads === 'cache-lease' ? { reads: 'quorum', hasCacheLeases: true } : { reads }
 }
 
 type Standing = Omit<MemberStatus, 'id' | 'cip' | 'cport' | 'sip' | 'sport' | 'voter' | 'cluster'>

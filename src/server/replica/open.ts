@@ -2,7 +2,7 @@
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { BootstrapParams } from '../../protocol/cluster/balancer.ts'
-import { settingsOf } from '../../protocol/cluster/settings.ts'
+import { settingsOf, withDefaultReads } from '../../protocol/cluster/settings.ts'
 import { bootstrapState } from '../../protocol/cluster/shard-map.ts'
 import {
   bootstrapSettings,
@@ -138,7 +138,7 @@ export async function createLog(
   await log.close()
 }
 
-type Founder = Pick<ReplicaOptions, 'self' | 'io' | 'clusterId' | 'startOptions'> & {
+type Founder = Pick<ReplicaOptions, 'self' | 'io' | 'clusterId' | 'startOptions' | 'protocol'> & {
   /** See `Config.isForming`. */
   readonly isForming?: true
 }
@@ -218,7 +218,7 @@ export function directoryOf({ directory, group, clusterId }: ReplicaOptions): st
 
 /** Writes the first entry of a new group: a configuration with this server alone. */
 export async function writeFirstEntry(
-  { self, io, clusterId, startOptions, isForming }: Founder,
+  { self, io, clusterId, startOptions, isForming, protocol: spoken = PROTOCOL }: Founder,
   { shard, isSingle }: BootstrapParams,
   store: LogStore,
 ): Promise<void> {
@@ -226,7 +226,8 @@ export async function writeFirstEntry(
   const wallMs = Math.floor(io.clock.wallMs())
   const state = shard && bootstrapState(clusterId, shard)
   // A shard that is added later inherits its settings, and only shard 0 chooses the lists.
-  const given = startOptions && !state?.moves ? bootstrapSettings(startOptions, wallMs) : {}
+  const asked = startOptions && !state?.moves ? bootstrapSettings(startOptions, wallMs) : {}
+  const given = isForming && spoken >= SINCE.cacheLeases ? withDefaultReads(asked) : asked
   const protocol = Math.max(
     state ? SINCE.shards : 0,
     isForming ? SINCE.peerLists : 0,

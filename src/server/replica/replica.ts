@@ -280,7 +280,7 @@ export class Replica {
 
   /** @param command A canonical command. Its bytes are valid only during the call. */
   write(command: Buffer, waiter: Waiter, deadlineMs?: number): void {
-    this.#clientReads.renewLease()
+    this.#clientReads.writeArrived()
     this.#writePath.write(command, waiter, false, deadlineMs)
   }
 
@@ -304,8 +304,8 @@ export class Replica {
     return this.#clientReads.canReadNow(scope, client)
   }
 
-  canReadLeased(keys: readonly string[], client: ClientPace): boolean {
-    return this.#clientReads.canReadLeased(keys, client)
+  canReadLeased(keys: readonly string[], client: ClientPace, isPlain: boolean): boolean {
+    return this.#clientReads.canReadLeased(keys, client, isPlain)
   }
 
   endLeases(): void {

@@ -241,8 +241,10 @@ export class ClientGateway implements ClientStore {
     return this.#routeOf() === 'replica' && (this.replica?.canReadNow('keys', client) ?? false)
   }
 
-  canReadLeased(keys: readonly string[], client: ClientPace): boolean {
-    return this.#routeOf() === 'replica' && (this.replica?.canReadLeased(keys, client) ?? false)
+  canReadLeased(keys: readonly string[], client: ClientPace, isPlain: boolean): boolean {
+    return (
+      this.#routeOf() === 'replica' && (this.replica?.canReadLeased(keys, client, isPlain) ?? false)
+    )
   }
 
   get hasToken(): boolean {

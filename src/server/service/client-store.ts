@@ -47,8 +47,8 @@ export interface ClientStore {
   barrier(reader: Reader): void
   /** Whether `localView` is confirmed now. Call it before the lookups; it holds until more input. */
   canReadNow(client: ClientPace): boolean
-  /** The same at a follower with a lease, but only for these keys. */
-  canReadLeased(keys: readonly string[], client: ClientPace): boolean
+  /** The same under a lease, but only for these keys; see `ClientReads.canReadLeased`. */
+  canReadLeased(keys: readonly string[], client: ClientPace, isPlain: boolean): boolean
   /** Lets a client confirm the leader's term itself; null if this server confirms its reads. */
   delegate(): Delegation | null
   /** The reply to `term`, without its line ending. */
@@ -104,6 +104,6 @@ export function writeInTurn(store: ClientStore, command: Buffer, waiter: Waiter)
 export function itemsNow(store: ClientStore, key: string, pace: ClientPace): Items | null {
   if (!store.noreplyWrites.isEmpty) return null
   if (store.isSharded && !store.localView.itemsFor(key)) return null // not counted as a read here
-  const isConfirmed = store.canReadNow(pace) || store.canReadLeased([key], pace)
+  const isConfirmed = store.canReadNow(pace) || store.canReadLeased([key], pace, true)
   return isConfirmed ? store.localView.itemsFor(key) : null
 }

@@ -16,6 +16,7 @@ import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import { settingsOf } from '../../protocol/cluster/settings.ts'
 import type { ClientAccess, ClusterStatus } from '../../protocol/cluster/status.ts'
 import { usageReply } from '../../protocol/cluster/usage.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { HeardBalancer } from '../discovery/balancer-link.ts'
 import { totalOf, unprotectedIn } from '../keystore/merged-items.ts'
@@ -188,6 +189,8 @@ export class Reports {
       memory: this.memoryUse,
       isViewOpen: replica?.keystore.isViewOpen,
       settings: { ...settingsOf(replica?.raft.config ?? {}), itemSizeMax },
+      isReadModeOpen: this.#gateway.speaks(SINCE.cacheLeases) && !replica?.raft.config.reads,
+      backOffMs: replica?.raft.backOffMs,
       eviction: replica?.raft.config.eviction,
       connectionsMax,
       idleTimeoutS: idleTimeoutMs / 1000,

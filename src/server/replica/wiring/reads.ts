@@ -44,6 +44,7 @@ export function wireReads(
     },
     isCacheFlushPending: () => attached.volatileCache?.isFlushPending === true,
     isOnlyLeader: () => isOnlyLeader(raft, clock),
+    holdsLeaderLease: () => raft.holdsLease(clock.monotonicMs(), clock.wallMs()),
     holdsFollowerLease: () => raft.holdsFollowerLease(clock.monotonicMs(), clock.wallMs()),
     isDelegatedTo: ({ delegation }) => delegation?.holdsFor(raft, options) === true,
     keepsUp: () =>

@@ -8,7 +8,7 @@ import type { Logger } from '../../../io/logger.ts'
 import { type BackoffRange, retryDelayMs } from '../../../protocol/backoff.ts'
 import { originOf } from '../../../protocol/cluster/cluster-id.ts'
 import { type HashRange, overlap } from '../../../protocol/cluster/hash-ranges.ts'
-import { settingsOf } from '../../../protocol/cluster/settings.ts'
+import { settingsOf, withPortableReads } from '../../../protocol/cluster/settings.ts'
 import { initialSettings, isUnused } from '../../../protocol/cluster/shard-map.ts'
 import type { OutgoingMigration, ShardState } from '../../../protocol/cluster/shard-state.ts'
 import { commandEnd, GROUP_COMMANDS_MAX } from '../../../protocol/commands/commands.ts'
@@ -169,7 +169,7 @@ export class Migrator {
     const { replica, group, io } = this.#options
     const { config, items, appliedSequence: lastSequence } = replica.machine
     const { shard: own = UNSHARDED } = config
-    const settings = settingsOf(config)
+    const settings = withPortableReads(settingsOf(config))
     const nowMs = io.clock.monotonicMs()
     if (own.moves?.ranges.length !== 0) this.#ownedMs = nowMs
     const outgoing = own.moves?.gift

@@ -279,7 +279,6 @@ export class RaftCluster {
       explain: (what) => server.explained.push(what),
       timing: {
         ...DEFAULT_TIMING,
-        heartbeatMs: 50,
         commitDelayMs: this.#commitDelayMs,
         batchBytes: this.#batchBytes,
       },

@@ -42,6 +42,12 @@ export function describeConfig({ members, floor, reads, protocol }: Config): str
   return `config(${words.join(' ')})`
 }
 
+const CACHE_LEASES = {
+  reads: 'cache-lease',
+  cacheMode: 'on',
+  eviction: { version: 1, evict: ['all'], keep: ['session:'] },
+} as const
+
 /** Parses the text between the parentheses. */
 export function parseConfig(text: string): Config {
   let floor = 2
@@ -51,6 +57,7 @@ export function parseConfig(text: string): Config {
   for (const word of text.split(' ').filter((part) => part !== '')) {
     if (word === '|') voter = false
     else if (word === 'reads=lease') others = { ...others, reads: 'lease' }
+    else if (word === 'reads=cache-lease') others = { ...others, ...CACHE_LEASES }
     else if (word.startsWith('protocol=')) others = { ...others, protocol: Number(word.slice(9)) }
     else if (word.startsWith('floor=')) floor = Number(word.slice(6))
     else members.push({ id: word, voter })

@@ -5,10 +5,10 @@ const WALL_MS = 1_000_000
 
 /** One of 900 ms, whose wall clock goes with the other one. */
 function createLease() {
-  const lease = new Lease(1_000)
+  const lease = new Lease()
   return {
     lease,
-    sent: (round: number, ms: number) => lease.sent(round, ms, WALL_MS + ms),
+    sent: (round: number, ms: number) => lease.sent(round, ms, WALL_MS + ms, 1_000),
     holds: (ms: number) => lease.leftMs(ms, WALL_MS + ms) > 0,
   }
 }

@@ -63,7 +63,7 @@ test('the read mode is the same on all servers, and survives a restart', async (
   await world.until(() => world.leader?.canReadNow('keys') === true)
   await world.until(() => leaderOf(world).admin.changeSetting('reads', 'quorum').isDone)
   expect(leaderOf(world).canReadNow('keys')).toBe(false)
-  expect(leaderOf(world).raft.config).not.toHaveProperty('reads')
+  expect(leaderOf(world).raft.config.reads).toBe('quorum')
 })
 
 test('the leader reports whether a mode was accepted; other servers name the leader', async () => {

@@ -89,6 +89,7 @@ function policyOf(row: Row) {
     isDelegatedTo: () => facts.isDelegated,
     stranded: { mayHide: false, hides: () => false },
     keepsUp: () => facts.keepsUp,
+    holdsLeaderLease: () => facts.holdsLease,
     holdsFollowerLease: () => facts.holdsLease,
     unapplied: {
       hasAppliedTerm: facts.hasAppliedTerm,

@@ -1,0 +1,227 @@
+/**
+ * The rules of docs/internals/design/replication.md#suspecting-the-leader. Server 1 leads at first.
+ * `Scenario` fails a test as soon as the holder of a lease lacks a committed entry.
+ */
+import { describe, expect, test } from 'vitest'
+import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { Scenario } from '../../../support/server/raft/scenario.ts'
+
+const QUICK = `protocol=${SINCE.quickFailover}`
+const QUORUM = `1 2 3 ${QUICK}`
+const CACHE_LEASE = `1 2 3 reads=cache-lease ${QUICK}`
+const LEASE = `1 2 3 reads=lease ${QUICK}`
+const SUSPECT_MS = 180
+/** The end of the random delay that follows. */
+const QUICK_MS = 230
+const PATIENT_MS = 600
+
+/** The servers have run for long enough that a pause counts. */
+function settled(config: string): Scenario {
+  const cluster = Scenario.withLeader(config)
+  cluster.pass(5_000)
+  return cluster
+}
+
+function leadersOf(cluster: Scenario): number[] {
+  const ids = cluster.run('status').match(/^\d(?= leader)/gm) ?? []
+  return ids.map(Number)
+}
+
+/** @returns the time until one of these servers leads. */
+function electionMs(cluster: Scenario, candidates = [2, 3, 4, 5]): number {
+  for (let ms = 0; ms < 2_000; ms += 10) {
+    if (leadersOf(cluster).some((id) => candidates.includes(id))) return ms
+    cluster.pass(10)
+  }
+  return Number.POSITIVE_INFINITY
+}
+
+/** The leader sends nothing for a while, and nobody is elected meanwhile. */
+function pause(cluster: Scenario, ms = 200): void {
+  cluster.run('cut 1', 'cut 2')
+  cluster.pass(ms)
+  cluster.run('heal')
+  cluster.pass(50)
+}
+
+const hasBackedOff = (cluster: Scenario, id: number): boolean => cluster.raft(id).backOffMs > 0
+
+describe('a silent leader', () => {
+  test.each([QUORUM, CACHE_LEASE, `1 2 3 4 5 ${QUICK}`, `1 2 3 4 5 reads=cache-lease ${QUICK}`])(
+    'is replaced after the short promise in %s',
+    (config) => {
+      const cluster = settled(config)
+      cluster.run('cut 1')
+      const ms = electionMs(cluster)
+      expect(ms).toBeGreaterThanOrEqual(SUSPECT_MS)
+      expect(ms).toBeLessThanOrEqual(QUICK_MS)
+    },
+  )
+
+  test.each([`1 2 3 protocol=17`, `1 2 3 reads=lease protocol=17`, LEASE])(
+    'is replaced only after the long promise in %s',
+    (config) => {
+      const cluster = settled(config)
+      cluster.run('cut 1')
+      expect(electionMs(cluster)).toBeGreaterThanOrEqual(PATIENT_MS)
+    },
+  )
+
+  test.each([
+    ['the new protocol', '1 2 3 protocol=17', QUORUM],
+    ['the end of the long leases', LEASE, CACHE_LEASE],
+  ])('gets the long promise until %s is committed', (_, before, after) => {
+    const cluster = settled(before)
+    cluster.run(`config 1 ${after}`, 'deliver 1->2', 'deliver 1->3', 'cut 1')
+    expect(electionMs(cluster)).toBeGreaterThanOrEqual(PATIENT_MS)
+  })
+
+  test('loses its lease for cached hits before the short promise ends', () => {
+    const cluster = settled(CACHE_LEASE)
+    cluster.run('asklease 2', 'deliver', 'cut 1')
+    cluster.pass(100)
+    expect([cluster.holdsLease(1), cluster.holdsLease(2)]).toEqual([true, true])
+    cluster.pass(70)
+    expect([cluster.holdsLease(1), cluster.holdsLease(2)]).toEqual([false, false])
+  })
+
+  test('is replaced at once by the longer log, whose first request was too early', () => {
+    const cluster = settled(QUORUM)
+    cluster.run('propose 1 x', 'deliver 1->2', 'cut 1', 'tick 2 200', 'deliver')
+    expect(cluster.raft(2).role).toBe('preCandidate')
+    cluster.run('tick 3 230', 'deliver')
+    expect(cluster.raft(2).role).toBe('leader')
+  })
+})
+
+describe('the back-off', () => {
+  test('follows a false suspicion without an election, and lasts for a minute', () => {
+    const cluster = settled(QUORUM)
+    pause(cluster)
+    expect([2, 3].map((id) => hasBackedOff(cluster, id))).toEqual([true, true])
+    cluster.run('cut 1')
+    cluster.pass(PATIENT_MS - 100)
+    cluster.run('heal')
+    cluster.pass(59_000)
+    expect([cluster.raft(1).term, hasBackedOff(cluster, 2)]).toEqual([2, true])
+    cluster.pass(1_200)
+    cluster.run('cut 1')
+    expect(electionMs(cluster)).toBeLessThanOrEqual(QUICK_MS)
+  })
+
+  test('follows a needless election, at every server', () => {
+    const cluster = settled(QUORUM)
+    cluster.run('cut 1')
+    cluster.pass(300)
+    cluster.run('heal', 'tick 1 50', 'deliver')
+    expect(leadersOf(cluster)).toEqual([2])
+    expect([1, 2, 3].map((id) => hasBackedOff(cluster, id))).toEqual([true, true, true])
+  })
+
+  test.each<[string, (cluster: Scenario) => unknown]>([
+    ['a long cut', (cluster) => [cluster.run('cut 1'), cluster.pass(1_400), cluster.run('heal')]],
+    ['a crash', (cluster) => [cluster.run('stop 1'), cluster.pass(300), cluster.run('start 1')]],
+    ['a transfer', (cluster) => cluster.run('handover 1', 'deliver')],
+    ["a restart's first pause", (cluster) => restartAndPause(cluster)],
+  ])('does not follow %s', (_, strike) => {
+    const cluster = settled(QUORUM)
+    strike(cluster)
+    cluster.pass(1_000)
+    expect(leadersOf(cluster)).toHaveLength(1)
+    expect([1, 2, 3].filter((id) => hasBackedOff(cluster, id))).toEqual([])
+  })
+
+  function restartAndPause(cluster: Scenario): void {
+    cluster.run('restart 3')
+    cluster.pass(200)
+    cluster.run('cut 3')
+    cluster.pass(300)
+    cluster.run('heal')
+  }
+
+  test.each([
+    [QUORUM, 50],
+    [CACHE_LEASE, QUICK_MS],
+  ])('does not delay the election after a closed connection in %s', (config, ms) => {
+    const cluster = settled(config)
+    pause(cluster)
+    expect(hasBackedOff(cluster, 2)).toBe(true)
+    cluster.run('cut 1', 'closed 2 1', 'closed 3 1')
+    expect(electionMs(cluster)).toBeLessThanOrEqual(ms)
+  })
+
+  test('applies again once the leader is heard after a closed connection', () => {
+    const cluster = settled(CACHE_LEASE)
+    pause(cluster)
+    cluster.run('closed 2 1', 'closed 3 1')
+    cluster.pass(100)
+    cluster.run('cut 1')
+    expect(electionMs(cluster)).toBeGreaterThan(PATIENT_MS - 50)
+  })
+})
+
+test('a closed connection does not end the promise behind a lease for cached hits', () => {
+  const cluster = settled(CACHE_LEASE)
+  cluster.run('cut 1', 'closed 2 1', 'closed 3 1')
+  expect(electionMs(cluster)).toBeGreaterThanOrEqual(SUSPECT_MS)
+})
+
+test('a leader whose late heartbeat spoils an election campaigns soon', () => {
+  const cluster = settled(QUORUM)
+  cluster.run('tick 3 180', 'tick 2 200', 'drop 2->1', 'deliver 2->3', 'deliver 3->2')
+  expect(cluster.raft(2).role).toBe('candidate')
+  cluster.run('delay 2->3', 'drop 2->1', 'tick 1 200', 'deliver 1->3', 'release', 'deliver')
+  expect(leadersOf(cluster)).toEqual([])
+  expect(electionMs(cluster, [1, 2, 3])).toBeLessThanOrEqual(300)
+})
+
+describe('during a snapshot transfer', () => {
+  function sendingSnapshot(): Scenario {
+    const cluster = settled(`1 2 3 | 4 ${QUICK}`)
+    cluster.run('cut 4', 'propose 1 x', 'deliver', 'compact 1 3', 'heal', 'lost 1 4')
+    cluster.pass(150)
+    expect(cluster.raft(1).progressOf('4')?.state).toBe('snapshot')
+    return cluster
+  }
+
+  test('the followers wait for the long timeout', () => {
+    const cluster = sendingSnapshot()
+    cluster.run('cut 1')
+    expect(electionMs(cluster)).toBeGreaterThan(PATIENT_MS - 50)
+  })
+
+  test('they are quick again if the receiver makes no progress', () => {
+    const cluster = sendingSnapshot()
+    cluster.pass(1_100)
+    cluster.run('cut 1')
+    expect(electionMs(cluster)).toBeLessThanOrEqual(QUICK_MS)
+  })
+})
+
+describe('on a long link', () => {
+  /** Every heartbeat is answered after `roundTripMs`, and then server 2 asks for a lease. */
+  function isGranted(config: string, roundTripMs: number): boolean {
+    const cluster = settled(config)
+    for (let round = 0; round < 10; round++) {
+      cluster.run(`tick all ${round === 0 ? 50 : Math.max(0, 50 - roundTripMs)}`)
+      cluster.run(`sleep 1 ${roundTripMs}`, 'deliver 1->2', 'deliver 1->3')
+      cluster.run('deliver 2->1', 'deliver 3->1')
+    }
+    return cluster.run('asklease 2', 'deliver 2->1 lease').includes('leaseResp')
+  }
+
+  test('a follower gets no lease that would end before its renewal', () => {
+    expect([20, 60].map((ms) => isGranted(CACHE_LEASE, ms))).toEqual([true, false])
+  })
+
+  test('reads lease keeps its grants', () => {
+    expect(isGranted(LEASE, 100)).toBe(true)
+  })
+})
+
+test('a lease for cached hits confirms no read index', () => {
+  const cluster = settled(CACHE_LEASE)
+  expect(cluster.holdsLease(1)).toBe(true)
+  expect(cluster.run('read 1 7')).not.toContain('may serve')
+  expect(cluster.run('deliver')).toContain('1 may serve read 7')
+})
