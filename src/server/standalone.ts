@@ -30,7 +30,7 @@ import {
   withStartOptions,
 } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
-import { PROTOCOL } from '../protocol/cluster/versions.ts'
+import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import { counted } from '../protocol/words.ts'
 import { type LoggedCache, removalsOfCache } from './cache/volatile/logged-cache.ts'
 import { type Arrival, checkLocation } from './log/fingerprint.ts'

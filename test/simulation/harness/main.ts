@@ -18,7 +18,7 @@ import { Command } from 'commander'
 import { isCount } from '../../../src/protocol/cluster/shape.ts'
 import { COMPILER_FLAGS } from '../../support/runner/compiler-flags.ts'
 import { describeMissing, missingPairs } from './plans/coverage.ts'
-import { describePlan } from './plans/plan.ts'
+import { describePlan, hasLeases } from './plans/plan.ts'
 import {
   type PlanFilter,
   PRESETS,
@@ -98,7 +98,7 @@ async function main(): Promise<number> {
     return ({ seed, topology, features }) =>
       some.includes(presetOf(seed)) &&
       (!flags.shards || topology.shards > 1) &&
-      (!flags.leases || features.includes('leases'))
+      (!flags.leases || hasLeases({ features }))
   }
   if (flags.bugs || flags.bug) {
     const { bug: names, record: isRecording } = flags

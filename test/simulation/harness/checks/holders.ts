@@ -38,6 +38,10 @@ export class HolderChecks {
     this.#countedReads.set(metrics, count)
   }
 
+  forget(): void {
+    this.#holders.clear()
+  }
+
   #checkAgainst(leader: Replica['raft']): void {
     for (const [replica, { host, offsetMs }] of this.#holders) {
       const { term, settledIndex } = replica.raft

@@ -30,7 +30,7 @@ const DIGEST_EVERY = 4
 const DIGEST_ITEMS = 16
 const DIGEST_BYTES = 64 * 1024
 
-type CheckedHost = Pick<Host, 'name' | 'disk' | 'monotonicMs' | 'wallMs'>
+type CheckedHost = Pick<Host, 'name' | 'disk' | 'monotonicMs' | 'wallMs' | 'hasOutdatedLease'>
 
 /** What the Raft invariants need to know of a server. */
 export interface CheckedServer
@@ -103,7 +103,8 @@ export class Checkers {
       this.#checkProgress(host, replica)
       this.#checkLease(host, replica)
     } else this.#leading.delete(replica)
-    this.#holders.check(host, replica)
+    if (this.#hasOutdatedLease) this.#holders.forget()
+    else this.#holders.check(host, replica)
   }
 
   // ---------------------------------------------------------------- invariants
@@ -148,10 +149,15 @@ export class Checkers {
     before.commitIndex = commitIndex
   }
 
+  /** Leases promise nothing while a member's clocks are stopped, and for the rest of its lease. */
+  get #hasOutdatedLease(): boolean {
+    return this.#members.some(({ host }) => host.hasOutdatedLease)
+  }
+
   /** While a lease is valid, no later term has a leader, and local reads are not stale. */
   #checkLease(host: CheckedHost, replica: Replica): void {
     const { raft, machine } = replica
-    if (!raft.holdsLease(host.monotonicMs, host.wallMs)) return
+    if (!raft.holdsLease(host.monotonicMs, host.wallMs) || this.#hasOutdatedLease) return
     this.#run.counts.leaseCount++
     for (const { replica: other } of this.#members) {
       if (other?.raft.role !== 'leader' || other.raft.term <= raft.term) continue

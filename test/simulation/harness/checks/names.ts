@@ -45,6 +45,7 @@ export const INVARIANTS = [
   'a healthy shard serves polite clients',
   'no read returns an old value',
   'no member returns an old value',
+  'only a cached hit relies on clocks',
   'returning users stay logged in',
   'a held lock outlasts a stall',
   'a stall leaves no lock behind',

@@ -108,7 +108,11 @@ export class SteadyReaders {
 
   #read(server: ServerProcess, keys: readonly Key[]): void {
     const before = keys.map((key) => ({ key, ...key }))
+    const { servers } = this.#cluster
+    const hasOutdatedLease = (): boolean => servers.some(({ host }) => host.hasOutdatedLease)
+    const mayBeOutdated = hasOutdatedLease()
     const names = keys.map(({ name }) => name).join(' ')
+    const areCached = keys.every(({ name }) => name.startsWith('page:'))
     const isMeta = keys.length === 1 && this.#cluster.world.chance(0.3)
     this.#reading.add(server)
     this.#ask(server, isMeta ? `mg ${names} v\r\n` : `get ${names}\r\n`, (reply) => {
@@ -118,7 +122,7 @@ export class SteadyReaders {
         const value = reply.value ?? reply.hits.find((hit) => hit.key === name)?.value
         if (value === undefined) noteGone(key, newest)
         else if (Number(value) >= least) noteValue(key, Number(value))
-        else {
+        else if (!(areCached && (mayBeOutdated || hasOutdatedLease()))) {
           const what = `${server.host.name} returned ${value} for ${name}, instead of at least ${least}`
           this.#driver.failLater('no member returns an old value', what)
         }

@@ -82,6 +82,9 @@ function drawPlan(
   const hasLeases = hasToken && !isShipped && dice.chance(0.4)
   const isSlowed = hasToken && !isShipped && !isTimed && dice.chance(0.6)
   const cacheDraw = isCacheMode ? dice.between(0, 1) : 1
+  // `invite` chooses these leases, unless the server has run with `--persist-sessions`.
+  const isPersisting = cacheDraw >= 0.35 && cacheDraw < 0.65
+  const hasCacheLeases = hasToken && isCacheMode && !hasLeases && !isPersisting
   const drawn: Setup = {
     topology,
     timing: isSlowed ? 'slowed' : 'shipped',
@@ -91,16 +94,17 @@ function drawPlan(
       'when-full evict': true,
       'cache mode': isCacheMode,
       'volatile cache': cacheDraw < 0.65,
-      'persistent sessions': cacheDraw >= 0.35 && cacheDraw < 0.65,
+      'persistent sessions': isPersisting,
       'full store': isFull,
       'cluster key': hasToken,
       leases: hasLeases,
+      'cache leases': hasCacheLeases,
     }),
     settings: isShipped ? SHIPPED_SETTINGS : drawSmallSettings(dice, isFull, isTimed),
     clients: chosen({
       traffic: true,
       logins: true,
-      'steady readers': hasLeases && isLossless,
+      'steady readers': (hasLeases || hasCacheLeases) && isLossless,
       memcached: isLossless && dice.chance(0.5),
       expiry: isLossless && !isFull,
       'deep pipelines': isLossless && !isFull && dice.chance(0.4),

@@ -17,6 +17,7 @@ import { ask } from '../clients/ask.ts'
 import { TIMINGS } from '../clusters/processes.ts'
 import type { Machine } from '../clusters/token-machine.ts'
 import type { OnTrace } from '../environment/world.ts'
+import { hasLeases } from '../plans/plan.ts'
 import type { SimulationResult } from '../runs/driver.ts'
 import { BREAKAGES, type Breakage, VISIBLE_BREAKAGES } from './breakages.ts'
 import { pickDispensable } from './changes.ts'
@@ -123,7 +124,7 @@ export class DeploymentRun {
     const first = site.leader as Machine
     const { features, timing } = this.#plan
     // With leases, even a single server waits out the promises from before its restart.
-    const promisedMs = features.includes('leases') ? TIMINGS[timing].electionTimeoutMs : 0
+    const promisedMs = hasLeases({ features }) ? TIMINGS[timing].electionTimeoutMs : 0
     site.reboot(second, 2 * RESTART_MS + promisedMs)
     first.host.syncDelayMs = [0.2, 3]
     if (site.world.chance(0.5)) first.kill(0)

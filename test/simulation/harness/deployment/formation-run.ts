@@ -38,7 +38,14 @@ export function drawFormationPlan(dice: Dice): Drawn<FormationPlan> {
   const setup: Setup = {
     topology: { kind: 'token', servers: dice.pick([3, 3, 3, 4, 5]), shards: 1, balancers: 0 },
     timing: 'shipped',
-    features: ['shipped settings', 'eviction', 'when-full evict', 'cache mode', 'cluster key'],
+    features: [
+      'shipped settings',
+      'eviction',
+      'when-full evict',
+      'cache mode',
+      'cache leases',
+      'cluster key',
+    ],
     settings: SHIPPED_SETTINGS,
     clients: ['traffic', 'logins'],
     actions: ['stale names', ...new Set(steps)],

@@ -60,6 +60,11 @@ export class Host {
   #startedMs = 0
   /** Oscillator reading when the machine was suspended. */
   #suspendedAtMs: number | null = null
+  /** Oscillator reading at which a hypervisor has stopped both clocks. */
+  #stoppedAtMs: number | null = null
+  /** The world's time until which a lease from before that stop may seem valid. */
+  #outdatedUntilMs = 0
+  #leaseMs = 0
   #isPaused = false
   /** Callbacks deferred while the process is paused. */
   #backlog: (() => void)[] = []
@@ -123,7 +128,7 @@ export class Host {
   }
 
   get #oscillatorMs(): number {
-    return this.#ranMs + (this.world.nowMs - this.#ranAtMs) * this.#clockRate
+    return this.#stoppedAtMs ?? this.#ranMs + (this.world.nowMs - this.#ranAtMs) * this.#clockRate
   }
 
   get monotonicMs(): number {
@@ -204,7 +209,27 @@ export class Host {
     this.#suspendedAtMs ??= this.#oscillatorMs
   }
 
+  /** Stops the machine with all of its clocks, as a hypervisor may. @param leaseMs The longest lease. */
+  stopClocks(leaseMs: number): void {
+    this.#leaseMs = leaseMs
+    this.pause()
+    this.#stoppedAtMs = this.#oscillatorMs
+  }
+
+  /** Whether stopped clocks can make a lease of this machine, or a grant within that lease, seem valid. */
+  get hasOutdatedLease(): boolean {
+    return this.#stoppedAtMs !== null || this.world.nowMs < this.#outdatedUntilMs
+  }
+
+  #startClocks(): void {
+    if (this.#stoppedAtMs === null) return
+    this.setClockRate(this.#clockRate)
+    this.#stoppedAtMs = null
+    this.#outdatedUntilMs = this.world.nowMs + this.#leaseMs
+  }
+
   resume(): void {
+    this.#startClocks()
     this.#isPaused = false
     if (this.#suspendedAtMs !== null) {
       this.#monotonicOffsetMs -= this.#oscillatorMs - this.#suspendedAtMs
@@ -223,6 +248,7 @@ export class Host {
     this.epoch++
     this.isUp = false
     this.isSilent = isSilent
+    this.#startClocks()
     this.#isPaused = false
     this.#suspendedAtMs = null
     this.#backlog = []

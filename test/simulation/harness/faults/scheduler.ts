@@ -1,6 +1,7 @@
 /** Injects the faults of a plan when their triggers fire. It can stop and start any number of times. */
 import type { ServerProcess } from '../clusters/processes.ts'
 import type { FaultPlan } from '../plans/plan.ts'
+import { hasLeases } from '../plans/plan.ts'
 import { askForLeases } from './actions/leases.ts'
 import type { Cluster, Cues, FaultContext, FaultEvent } from './context.ts'
 import { EVENTS } from './events.ts'
@@ -40,7 +41,7 @@ export class FaultScheduler {
     if (this.#arming) return
     this.#arming = Symbol()
     const { names, meanMs, ratios } = this.#plan.faults
-    if (this.#plan.features.includes('leases')) askForLeases(this.#context)
+    if (hasLeases(this.#plan)) askForLeases(this.#context)
     if (Number.isFinite(meanMs)) this.#strikeAtRandom(meanMs)
     for (const name of names) {
       const { trigger } = FAULTS[name]
@@ -133,7 +134,7 @@ export class FaultScheduler {
       const { trigger } = FAULTS[name]
       if (trigger.kind !== 'random') return []
       return Array<FaultName>(
-        features.includes('leases') ? trigger.weightWithLeases : trigger.weight,
+        hasLeases({ features }) ? trigger.weightWithLeases : trigger.weight,
       ).fill(name)
     })
     if (names.length === 0) return

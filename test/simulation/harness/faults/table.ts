@@ -6,6 +6,7 @@
  * also inject any row. Bits flip on no more disks than the cluster can lose.
  */
 import type { Action, Feature, Setup } from '../plans/plan.ts'
+import { hasLeases } from '../plans/plan.ts'
 import * as clocks from './actions/clocks.ts'
 import * as copies from './actions/copied-disk.ts'
 import * as dataLoss from './actions/data-loss.ts'
@@ -63,7 +64,8 @@ const RESERVE: Need = ({ settings, features }) =>
   !features.includes('small disks')
 const KNOWN_KEYS: Need = ({ clients }) => clients.includes('known keys')
 const HOLDERS: Need = ({ clients }) => clients.includes('steady readers')
-const LEASES = feature('leases')
+const LEASES: Need = hasLeases
+const CACHE_LEASES = feature('cache leases')
 const CACHE_MODE = feature('cache mode')
 
 const ROWS = {
@@ -142,7 +144,8 @@ const ROWS = {
   'unheard handover': row(OFTEN_WITH_LEASES, onLeader(leases.transferUnheard), PEERS, LEASES),
   'late answers': row(OFTEN_WITH_LEASES, onLeader(leases.delayAnswers), PEERS, LEASES),
   'read mode': row(RANDOM, onLeader(leases.changeReadMode), LEASES),
-  'lapsed lease': row(every(2_000, 8_000), leases.lapseLease, PEERS, LEASES, CACHE_MODE),
+  'lapsed lease': row(every(2_000, 8_000), leases.lapseLease, PEERS, feature('leases'), CACHE_MODE),
+  'brief silence': row(RANDOM, onLeader(leases.silenceBriefly), PEERS, CACHE_LEASES),
 
   // The leases of followers
   'cut holder': atHolder(holders.cutOff),

@@ -4,6 +4,7 @@
  * The timing is `shipped`, `slowed` to save CPU time, or `fast` so that a write can outlive its leader.
  */
 import { inspect } from 'node:util'
+import type { ReadMode } from '../../../../src/protocol/cluster/status.ts'
 import type { Settings, Timing } from '../clusters/processes.ts'
 import type { FaultEvent } from '../faults/context.ts'
 import type { FaultName } from '../faults/table.ts'
@@ -20,6 +21,7 @@ export interface Topology {
 export type Feature =
   | 'shipped settings'
   | 'leases'
+  | 'cache leases'
   | 'eviction'
   | 'cache mode'
   | 'volatile cache'
@@ -76,6 +78,7 @@ export type Action =
   | 'second cluster'
   | 'growth'
   | 'flush'
+  | 'stopped clocks'
   | 'change of the lists'
   | 'change of when-full'
 
@@ -109,6 +112,16 @@ export interface Plan extends Setup {
 export type Drawn<P extends Plan = Plan> = Omit<P, 'seed' | 'preset'>
 
 export const STANDALONE: Topology = { kind: 'standalone', servers: 1, shards: 1, balancers: 0 }
+
+/** The value of `reads` that a plan chooses. */
+export function readModeOf({ features }: Pick<Setup, 'features'>): ReadMode {
+  if (features.includes('cache leases')) return 'cache-lease'
+  return features.includes('leases') ? 'lease' : 'quorum'
+}
+
+export function hasLeases(setup: Pick<Setup, 'features'>): boolean {
+  return readModeOf(setup) !== 'quorum'
+}
 
 export function balanced(servers: number, shards = 1, balancers = 1): Topology {
   return { kind: 'balanced', servers, shards, balancers }

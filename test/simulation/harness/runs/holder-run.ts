@@ -1,14 +1,16 @@
-/** A short seed with `reads lease`, steady readers at every member, and faults aimed at the holders. */
+/** A short seed with `reads lease` or `cache-lease`, steady readers at every member, and faults aimed at the holders. */
+import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import type { Dice } from '../../../support/random.ts'
 import { whyDifferent, whyIncomplete } from '../checks/convergence.ts'
 import { holdsLease } from '../checks/holders.ts'
 import { SteadyReaders } from '../clients/steady-readers.ts'
+import { StoppedClocks } from '../clients/stopped-clocks.ts'
 import { configure } from '../clusters/configure.ts'
 import { SmallCluster } from '../clusters/small-cluster.ts'
 import type { OnTrace } from '../environment/world.ts'
 import { HOLDER_FAULTS } from '../faults/table.ts'
 import { drawFaults } from '../plans/draw-faults.ts'
-import { balanced, chosen, type Drawn, type Plan, type Setup } from '../plans/plan.ts'
+import { balanced, chosen, type Drawn, type Plan, readModeOf, type Setup } from '../plans/plan.ts'
 import { Driver, type SimulationResult, waitUntil } from './driver.ts'
 
 const FAULTS_MS = 8_000
@@ -18,18 +20,22 @@ const SLOW_SYNC_MS = [20, 70] as const
 
 export function drawHolderPlan(dice: Dice): Drawn {
   const isCacheMode = dice.chance(0.8)
+  const kind = dice.between(0, 1)
+  const isForHits = isCacheMode && kind < 0.5
   const setup: Setup = {
     topology: balanced(dice.pick([3, 3, 3, 5])),
     timing: dice.pick(['shipped', 'shipped', 'slowed'] as const),
     features: chosen({
-      leases: true,
+      leases: !isForHits,
+      'cache leases': isForHits,
+      'older version': kind > 0.85,
       eviction: true,
       'cache mode': isCacheMode,
       'slow hardware': dice.chance(0.5),
     }),
     settings: { segmentBytes: dice.pick([500, 4_000, 100_000]), evictAfterMs: 8_000 },
     clients: ['steady readers'],
-    actions: chosen({ flush: dice.chance(0.3) }),
+    actions: chosen({ flush: dice.chance(0.3), 'stopped clocks': isForHits && dice.chance(0.5) }),
   }
   const others = drawFaults(dice, setup, {
     meanMs: dice.pick([400, 1_000]),
@@ -51,6 +57,9 @@ export class HolderRun {
     this.#plan = plan
     this.#cluster = SmallCluster.of(plan, onTrace)
     this.#driver = new Driver(plan, this.#cluster)
+    const { world, servers } = this.#cluster
+    if (plan.features.includes('older version'))
+      world.pick(servers).overrides = { protocol: SINCE.quickFailover - 1 }
   }
 
   run(): Promise<SimulationResult> {
@@ -63,16 +72,19 @@ export class HolderRun {
     const { features, actions } = this.#plan
     const { faults } = this.#driver
     await waitUntil(world, () => whyIncomplete(servers), HEAL)
-    for (const request of ['eviction keep session:', 'eviction evict all', 'read-mode lease'])
+    for (const request of ['eviction keep session:', 'eviction evict all'])
       await configure(cluster, request)
+    await configure(cluster, `read-mode ${readModeOf(this.#plan)}`)
     if (features.includes('cache mode')) await configure(cluster, 'cache-mode on')
     const { host: slow } = world.pick(servers.filter(({ isLeader }) => !isLeader))
     if (features.includes('slow hardware')) slow.syncDelayMs = slow.usualSyncDelayMs = SLOW_SYNC_MS
 
     const readers = new SteadyReaders(cluster, this.#driver)
+    const clocks = new StoppedClocks(cluster, this.#driver, this.#plan.timing)
     faults.start()
     for (const endMs = world.nowMs + FAULTS_MS; world.nowMs < endMs; ) {
       await world.runFor(world.between(200, 2_000))
+      if (actions.includes('stopped clocks')) await clocks.strike()
       if (!actions.includes('flush')) continue
       faults.count('flush')
       readers.flush()
@@ -86,7 +98,7 @@ export class HolderRun {
 
   #whyNoHolder(): string | null {
     const { leader, servers } = this.#cluster
-    leader?.replica?.admin.changeSetting('reads', 'lease')
+    leader?.replica?.admin.changeSetting('reads', readModeOf(this.#plan))
     return servers.some(holdsLease) ? null : 'no follower holds a lease'
   }
 }

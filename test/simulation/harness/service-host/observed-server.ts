@@ -47,6 +47,7 @@ export class ObservedServer implements CheckedServer {
       disk: files.disk,
       monotonicMs: clock?.monotonicMs() ?? 0,
       wallMs: clock?.wallMs() ?? 0,
+      hasOutdatedLease: false,
     }
   }
 }

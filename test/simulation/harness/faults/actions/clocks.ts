@@ -1,4 +1,5 @@
 /** Faults of the machines' clocks. */
+import { hasLeases } from '../../plans/plan.ts'
 import type { FaultAction } from '../context.ts'
 import type { Strike } from './targets.ts'
 
@@ -10,7 +11,7 @@ const JUMP_MS = [10_000, 3_600_000] as const
 const SET_MS = [10_000, 8 * 3_600_000] as const
 
 export const drift: Strike = ({ world, setup }, { host }) => {
-  const driftMax = setup.features.includes('leases') ? LEASE_DRIFT_MAX : DRIFT_MAX
+  const driftMax = hasLeases(setup) ? LEASE_DRIFT_MAX : DRIFT_MAX
   const share = world.chance(0.5) ? world.between(-1, 1) : world.pick([-1, 1])
   host.setClockRate(1 + share * driftMax)
 }

@@ -14,7 +14,7 @@ import { kill, losePower, stopCleanly } from './processes.ts'
 import { othersThan, strikeOne } from './targets.ts'
 
 /** A lease with this much time left can outlast a restart. */
-const FRESH_MS = 170
+const FRESH_MS = { all: 170, cachedHits: 100, none: Number.POSITIVE_INFINITY } as const
 
 export type HolderStrike = (
   context: FaultContext,
@@ -56,12 +56,13 @@ export const clone: HolderStrike = (context, holder, leader) => {
   const { world, network, after } = context
   const { host, replica } = holder
   if (!holdsLease(holder)) return
-  if (!replica?.raft.holdsFollowerLease(host.monotonicMs + FRESH_MS, host.wallMs))
+  const freshMs = FRESH_MS[replica?.raft.leaseScope ?? 'none']
+  if (!replica?.raft.holdsFollowerLease(host.monotonicMs + freshMs, host.wallMs))
     return after(5, () => clone(context, holder, leader))
   holder.kill(0)
   const io = new Host(world, network, 'clone-client').boot()
   ask(world, io, leader.host, 'set session:clone 0 0 1\r\nv\r\n', () => {})
-  for (let ms = 20; ms < FRESH_MS; ms += 10)
+  for (let ms = 20; ms < freshMs; ms += 10)
     after(ms, () => ask(world, io, host, 'get absent\r\n', () => {}))
 }
 

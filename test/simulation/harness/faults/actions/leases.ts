@@ -1,5 +1,6 @@
 /** Compound faults that expose overlong leases. Without leases they would only cause outages. */
 import { type ServerProcess, TIMINGS } from '../../clusters/processes.ts'
+import { readModeOf } from '../../plans/plan.ts'
 import type { FaultAction, FaultContext } from '../context.ts'
 import { slowAllDisks } from './disks.ts'
 import { bothWays, cut, oneWay } from './network.ts'
@@ -14,7 +15,9 @@ const CUE_MS = 100
 /** Enables lease reads, retrying until that succeeds. */
 export function askForLeases(context: FaultContext): void {
   const leaders = context.servers.filter(({ isLeader }) => isLeader)
-  const results = leaders.map(({ replica }) => replica?.admin.changeSetting('reads', 'lease'))
+  const results = leaders.map(({ replica }) =>
+    replica?.admin.changeSetting('reads', readModeOf(context.setup)),
+  )
   if (!results.some((result) => result?.isDone)) context.after(300, () => askForLeases(context))
 }
 
@@ -84,6 +87,14 @@ export const lapseLease: FaultAction = (context) => {
     cues.beforeRenewal?.(leader, CUE_MS)
   })
   return true
+}
+
+/** Some followers suspect a leader that is alive, and back off. */
+export const silenceBriefly: Strike = (context, leader) => {
+  const { world, setup } = context
+  const others = world.shuffle(othersThan(context, leader))
+  const ms = world.between(1, 2) * TIMINGS[setup.timing].suspectMs
+  cut(context, oneWay([leader], others.slice(0, world.integer(1, Math.max(1, others.length)))), ms)
 }
 
 function restartAfter(context: FaultContext, server: ServerProcess, delayMs: number): void {

@@ -6,6 +6,7 @@ const POLICY = 'server/read/read-policy.js'
 const UNAPPLIED = 'server/requests/unapplied.js'
 const MISSES_ENTRY = 'a holder has every committed entry'
 const ELECTS = "nobody is elected during a follower's lease"
+const RELIES_ON_CLOCKS = 'only a cached hit relies on clocks'
 const READS_OLD = 'no member returns an old value'
 
 export const LEASE_BUGS: Bugs = {
@@ -47,7 +48,7 @@ export const LEASE_BUGS: Bugs = {
     what: 'a holder counts all of its grant, although its clock may be slow',
     plan: ['holders', 'drifting holder'],
     trips: MISSES_ENTRY,
-    edit: ['server/raft/held-lease.js', '(1 - CLOCK_RATE_MARGIN)', '1'],
+    edit: ['server/raft/held-lease.js', '= ms * (1 - CLOCK_RATE_MARGIN)', '= ms'],
   },
   'holder-outlives-leader': {
     what: 'a leader that steps down votes and campaigns during its grants',
@@ -65,7 +66,7 @@ export const LEASE_BUGS: Bugs = {
     what: 'voters drop their promises before `reads quorum` is committed',
     plan: ['holders', 'read mode past a holder', 'over three servers'],
     trips: ELECTS,
-    edit: [RAFT, 'return isPending &&', 'return false &&'],
+    edit: [RAFT, "return leaseScopeOf(this.#committedConfig) !== 'none'", 'return false'],
   },
   'holder-ignores-eviction': {
     what: 'a holder reads the victim of an unapplied eviction',
@@ -87,9 +88,35 @@ export const LEASE_BUGS: Bugs = {
   },
   'holder-ignores-fills': {
     what: 'a holder answers a miss, although the leader may have acknowledged a fill',
-    plan: ['holders', 'cache mode'],
+    plan: ['holders', 'leases', 'cache mode'],
     trips: READS_OLD,
     edit: [POLICY, '!found && machine.isCacheMode', 'false'],
+  },
+  'lease-serves-kept-key': {
+    what: 'a lease for cached hits serves a kept key',
+    plan: ['holders', 'stopped clocks', 'no slowed timing'],
+    trips: RELIES_ON_CLOCKS,
+    edit: [
+      POLICY,
+      'machine.items.isEvictableKey(key) ? machine.find(key) : null',
+      'machine.find(key)',
+    ],
+  },
+  'lease-confirms-fill': {
+    what: 'a lease for cached hits confirms a fill',
+    plan: ['holders', 'stopped clocks', 'no slowed timing'],
+    trips: RELIES_ON_CLOCKS,
+    edit: [RAFT, "this.leaseScope === 'all' && this.holdsLease(", 'this.holdsLease('],
+  },
+  'quick-beside-older-leader': {
+    what: 'a follower gives an older leader only the short promise',
+    plan: ['holders', 'older version', 'no slowed timing'],
+    trips: 'nobody leads beside a lease',
+    edit: [
+      RAFT,
+      'if (configProtocol(committed) < SINCE.quickFailover ||',
+      'if (configProtocol(committed) < SINCE.quickFailover) return true; if (',
+    ],
   },
   'holder-judges-first-key': {
     what: 'a holder judges only the first key of a multi-get',
