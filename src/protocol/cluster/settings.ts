@@ -123,7 +123,7 @@ export const SETTINGS = [
     describe: (mode) => [mode, READ_MODE_TEXTS[mode] ?? []].flat().join(', '),
     help: [
       'quorum: a majority of the machines confirms each read. This does not depend on',
-      'clocks. It is the default, unless invite or --peers has chosen cache-lease.',
+      'clocks. It is the default, unless a new cluster has started with cache-lease.',
       'cache-lease: servers answer hits of cached keys from their own memory. All other',
       'reads are as under quorum. It needs cache mode and a kept prefix or form.',
       'lease: servers answer kept keys from their own memory too. Clock rates must',

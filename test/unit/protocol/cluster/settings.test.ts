@@ -6,6 +6,7 @@ import {
   SETTINGS,
   settingNamed,
   settingsOf,
+  withPortableReads,
   withSetting,
   wordOf,
 } from '../../../../src/protocol/cluster/settings.ts'
@@ -27,10 +28,11 @@ test('an item size is a plain number within the bounds', () => {
   expect(words.map(settingNamed('item-size').canonical)).toEqual(['1024', '2048', null, null, null])
 })
 
-test('quorum reads are stored as no field, which the releases expect', () => {
+test('a chosen quorum is recorded, but is no field for the releases', () => {
   const config = { floor: 2, itemSizeMax: 2_048, reads: 'lease' } as const
   const next = withSetting(config, settingNamed('reads'), 'quorum')
-  expect(next).toStrictEqual({ floor: 2, itemSizeMax: 2_048 })
+  expect(next.reads).toBe('quorum')
+  expect(withPortableReads(next)).toStrictEqual({ floor: 2, itemSizeMax: 2_048 })
   expect(settingsOf(config)).toStrictEqual({ itemSizeMax: 2_048, reads: 'lease' })
   expect([areSameSettings(config, settingsOf(config)), areSameSettings(config, next)]).toEqual([
     true,

@@ -191,9 +191,9 @@ describe('step 3: the holder stops reading before the leader stops waiting', () 
   test('a shorter renewal, which may be lost, does not shorten the wait', () => {
     const cluster = withHolder()
     cluster.pass(100)
-    // A jump of the wall clock leaves 10 ms of the leader's own lease.
-    cluster.run('wall 1 1001330', 'asklease 2', 'deliver 2->1', 'delay 1->2 leaseResp', 'cut 2')
-    cluster.pass(20)
+    // A jump of the wall clock leaves 60 ms of the leader's own lease.
+    cluster.run('wall 1 1001280', 'asklease 2', 'deliver 2->1', 'delay 1->2 leaseResp', 'cut 2')
+    cluster.pass(70)
     expect(cluster.write(1)).toBe(false)
   })
 })
@@ -202,9 +202,9 @@ describe('step 4: no other leader commits during a grant', () => {
   test("a grant ends with the leader's own lease", () => {
     const cluster = Scenario.withLeader(FIVE)
     cluster.run('cut 1 2')
-    cluster.pass(PROMISE_MS - 100)
+    cluster.pass(PROMISE_MS - 150)
     grant(cluster, 2)
-    cluster.pass(100)
+    cluster.pass(150)
     cluster.run('elect 3')
     expect(cluster.write(3)).toBe(true)
   })
