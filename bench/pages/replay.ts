@@ -2,7 +2,7 @@
 import type { Reply, TextClient } from '../../test/support/text-client.ts'
 import { setRequest } from '../cache/connection.ts'
 import { initialItems, isRead, type Recording, type Step, valueBytes } from './recordings.ts'
-import { ask, connect, KEPT_PREFIX, STEADY_KEY } from './requests.ts'
+import { ask, connect, KEPT_PREFIX } from './requests.ts'
 import type { Store } from './stores.ts'
 
 let groupCount = 0
@@ -31,7 +31,7 @@ export class Replay {
     })
     await Promise.all(stored)
     // Fills are acknowledged early. A kept write waits until they are committed.
-    await ask(client, setRequest(STEADY_KEY, '0'))
+    await ask(client, setRequest(`${KEPT_PREFIX}barrier`, '0'))
   }
 
   /** @returns the milliseconds that the page took. */

@@ -4,8 +4,8 @@ import { type Reply, TextClient } from '../../test/support/text-client.ts'
 import type { Endpoint } from '../load/job.ts'
 
 export const KEPT_PREFIX = APPLICATIONS.Rails.prefix
-/** Reads of this key stand for the site's other visitors. */
-export const STEADY_KEY = `${KEPT_PREFIX}steady`
+/** Hits of this cached key stand for the site's other visitors. */
+export const STEADY_KEY = 'page:steady'
 
 export async function connect({ host, port }: Endpoint): Promise<TextClient> {
   const client = await TextClient.connect(port, host)

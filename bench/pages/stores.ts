@@ -14,7 +14,7 @@ import { atEnd } from '../ending.ts'
 import type { Endpoint } from '../load/job.ts'
 import { startMemcached } from '../systems/memcached.ts'
 import { READY_MS } from '../systems/programs.ts'
-import { connect, readAtEach } from './requests.ts'
+import { ask, connect, readAtEach, STEADY_KEY } from './requests.ts'
 import { REMOTE_HOST } from './wire.ts'
 
 /** Enough that nothing is evicted. */
@@ -23,7 +23,7 @@ const SETTINGS = ['-m', `${LIMIT_MIB}`, ...TAKEOVER_SETTINGS]
 /** Longer than the longest time for which a leader refuses a late member. */
 const LEASE_WAIT_MS = 45_000
 
-export const SYSTEMS = ['volatile', 'cache', 'quorum', 'lease'] as const
+export const SYSTEMS = ['volatile', 'cache', 'default', 'quorum', 'lease'] as const
 
 export interface StoreOptions {
   readonly systems: readonly (typeof SYSTEMS)[number][]
@@ -54,15 +54,18 @@ export async function startStores(options: StoreOptions): Promise<[Store, ...Sto
   const starts = {
     volatile: () => startSingleServer('One server, volatile cache', '--volatile-cache'),
     cache: () => startSingleServer('One server, cache mode'),
-    quorum: () => startCluster(`${members} machines`, members, 'quorum'),
-    lease: () => startCluster(`${members} machines with leases`, members, 'lease'),
+    default: () => startCluster(`${members} machines`, members),
+    quorum: () => startCluster(`${members} machines with quorum`, members, 'quorum'),
+    lease: () => startCluster(`${members} machines with lease`, members, 'lease'),
   }
   const stores: Store[] = []
   for (const system of systems) stores.push(...(await starts[system]()))
-  if (againstBuild) {
-    stores.push(...(await startCluster('Other build with leases', members, 'lease', againstBuild)))
-  }
-  return [await storeAt('memcached', await memcached.leader()), ...stores]
+  if (againstBuild)
+    stores.push(...(await startCluster('Other build', members, undefined, againstBuild)))
+  const reference = await storeAt('memcached', await memcached.leader())
+  for (const { client } of [reference, ...stores])
+    await ask(client, `set ${STEADY_KEY} 0 0 1\r\n0\r\n`)
+  return [reference, ...stores]
 }
 
 async function storeAt(name: string, endpoint: Endpoint, others: Endpoint[] = []): Promise<Store> {
@@ -83,22 +86,25 @@ async function startSingleServer(name: string, ...flags: string[]): Promise<Stor
   return [await storeAt(name, { host: REMOTE_HOST, port: server.port })]
 }
 
-/** @returns the columns of the leader and of a follower. */
+/**
+ * @param reads Replaces the value that `invite` chooses.
+ * @returns the columns of the leader and of a follower.
+ */
 async function startCluster(
   name: string,
   memberCount: number,
-  reads: ReadMode,
+  reads?: ReadMode,
   otherBuild?: Place,
 ): Promise<Store[]> {
   const cluster = new TestTokenCluster(SETTINGS)
   atEnd(() => cluster.stop())
   // Another build may have neither leases at followers nor their metric.
-  cluster.hasMetrics = reads === 'lease' && !otherBuild
+  cluster.hasMetrics = reads !== 'quorum' && !otherBuild
   const place = { ...(otherBuild ?? LOOPBACK), sip: REMOTE_HOST }
   while (cluster.servers.length < memberCount) await cluster.addServer(place)
   await cluster.form(READY_MS)
   const leader = await cluster.leader()
-  await cluster.runAt(leader, 'config', 'reads', reads)
+  if (reads) await cluster.runAt(leader, 'config', 'reads', reads)
   const follower = cluster.servers.find((server) => server !== leader) as ServerProcess
 
   const checkRole = async () => {

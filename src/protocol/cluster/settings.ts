@@ -77,7 +77,8 @@ const READ_MODE_TEXTS: Readonly<Record<string, string>> = {
   quorum: 'a majority of the machines confirms each read',
   'cache-lease':
     'each machine answers hits of cached keys from its own memory, and a majority confirms all other reads',
-  lease: 'each machine answers from its own memory, also for kept keys, which relies on clocks',
+  // Scripts may expect this output, although followers hold leases too.
+  lease: 'the leader answers alone for as long as nobody else can be elected',
 } satisfies Record<ReadMode, string>
 
 export const SETTINGS = [

@@ -183,12 +183,12 @@ longDescribe('the tables of the manual', () => {
         '--round-trips',
         '2',
       )
-      expect(stdout.match(/^\| (Django|Rails|PHP), [^|]+(\| \d[^|]+){7}\|$/gm)).toHaveLength(15)
+      expect(stdout.match(/^\| (Django|Rails|PHP), [^|]+(\| \d[^|]+){9}\|$/gm)).toHaveLength(15)
       expect(stdout.match(/^\| MediaWiki, /gm)).toHaveLength(9)
-      expect(stdout.match(/pages with hits had leased reads/g)).toHaveLength(2)
+      expect(stdout.match(/pages with hits had leased reads/g)).toHaveLength(4)
       // At every system without leases, each of the 20 gets takes a round trip.
       const [, cells = ''] = /^\| PHP, cached fragments \|(.*)\|$/m.exec(stdout) ?? []
-      for (const cell of cells.split('|').slice(0, 5))
+      for (const cell of cells.split('|').filter((_, at) => [0, 1, 2, 5, 6].includes(at)))
         expect(Number.parseFloat(cell)).toBeGreaterThan(40)
       expect(readdirSync(temporary)).toEqual([])
     },

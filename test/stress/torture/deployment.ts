@@ -56,7 +56,7 @@ async function withBalancer(options: DeploymentOptions): Promise<Deployment> {
 
 async function withToken({ places, reads }: DeploymentOptions): Promise<Deployment> {
   const cluster = new TestTokenCluster(SERVE_SETTINGS)
-  cluster.hasMetrics = reads === 'lease'
+  cluster.hasMetrics = reads !== 'quorum'
   for (const place of places.servers) await cluster.addServer(place)
   return {
     cluster,

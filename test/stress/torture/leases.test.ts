@@ -9,13 +9,17 @@ beforeAll(() => {
   })
 }, 120_000)
 
-test('a token cluster with leases is linearizable under faults', async () => {
-  const program = 'dist-test/test/stress/torture/main.js'
-  const args = [program, '--token', '--reads', 'lease', '--seconds', '20']
-  const [error, stdout] = await new Promise<[Error | null, string]>((resolve) => {
-    const options = { cwd: ROOT, timeout: 280_000 }
-    execFile(process.execPath, args, options, (error, stdout) => resolve([error, stdout]))
-  })
-  expect(error, stdout).toBeNull()
-  expect(stdout).toMatch(/at least [1-9]\d* leased reads at followers/)
-}, 300_000)
+test.each(['cache-lease', 'lease'])(
+  'a token cluster with %s is linearizable under faults',
+  async (reads) => {
+    const program = 'dist-test/test/stress/torture/main.js'
+    const args = [program, '--token', '--reads', reads, '--seconds', '20']
+    const [error, stdout] = await new Promise<[Error | null, string]>((resolve) => {
+      const options = { cwd: ROOT, timeout: 280_000 }
+      execFile(process.execPath, args, options, (error, stdout) => resolve([error, stdout]))
+    })
+    expect(error, stdout).toBeNull()
+    expect(stdout).toMatch(/at least [1-9]\d* leased reads at followers/)
+  },
+  300_000,
+)

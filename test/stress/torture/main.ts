@@ -11,7 +11,7 @@
  * answer no read under a lease.
  *
  * --token runs `raftcached serve` with kept keys, cache mode and the default timeouts, under which no
- * member is evicted. The memory never fills. --reads lease adds a steady reader at each server, and
+ * member is evicted. The memory never fills. Leases add a steady reader at each server, and
  * pauses and partitions of 10 to 500 ms. --upgrade-from starts with that build, and upgrades one
  * process after another during the faults.
  */
@@ -59,7 +59,7 @@ const flags = new Command('torture')
   .option('--no-netns', 'only the scenario on loopback')
   .parse()
   .opts<Flags>()
-const hasLeases = flags.reads === 'lease'
+const hasLeases = flags.reads !== 'quorum'
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.once(signal, async () => {

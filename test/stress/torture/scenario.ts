@@ -98,7 +98,7 @@ class Scenario {
     const watch = setInterval(() => this.#watchForDeaths(), DEATH_WATCH_MS)
     history.start()
     const clients = new Clients(cluster.servers, history, this.#options.isCacheMode)
-    if (this.#options.reads === 'lease') clients.addSteadyReaders()
+    if (this.#options.reads !== 'quorum') clients.addSteadyReaders()
     const problems: string[] = []
     try {
       await this.#runFaults()
