@@ -112,4 +112,6 @@ export const SINCE = {
   quickFailover: 18,
   /** The setting `reads` may be `cache-lease`, or a recorded `quorum`. */
   cacheLeases: 18,
+  /** Without shards, `flush_all` in cache mode removes the evictable items by itself. */
+  flushesAtOnce: 18,
 } as const

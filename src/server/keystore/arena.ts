@@ -50,9 +50,19 @@ import {
 } from './records.ts'
 import { Slabs } from './slabs.ts'
 
-/** The index, which must be notified when a record moves. */
+/** Keeps the index in step with compaction. */
 export interface Owner {
+  /** Releases this record if its item has been removed already. @returns whether it did. */
+  reclaim(location: number): boolean
   move(hash: number, from: number, to: number): void
+}
+
+/** The records that existed at one moment. */
+export interface ArenaCut {
+  /** The offset at which those records end in each segment, and 1 for each large record. */
+  readonly ends: WeakMap<ArenaSegment | Large, number>
+  readonly segmentCount: number
+  readonly largeCount: number
 }
 
 const OFFSET_BITS = 18
@@ -315,7 +325,36 @@ export class Arena implements Viewed {
     this.#vacantLarges.length = 0
   }
 
-  // ---------------------------------------------------------------- views
+  // ---------------------------------------------------------------- cuts and views
+
+  cut(): ArenaCut {
+    const ends: ArenaCut['ends'] = new WeakMap()
+    for (const segment of this.#segments) if (segment) ends.set(segment, segment.usedBytes)
+    for (const large of this.#larges) if (large) ends.set(large, 1)
+    return { ends, segmentCount: this.#segments.length, largeCount: this.#larges.length }
+  }
+
+  isBefore({ ends }: ArenaCut, location: number): boolean {
+    if (location >= LARGE) return ends.has(this.#large(location))
+    return (location & OFFSET_MASK) * UNIT_BYTES < (ends.get(this.#segment(location)) ?? 0)
+  }
+
+  /** Yields each record of the cut that has not moved, or 0 if it is dead. The arena may change in between. */
+  *locationsBefore({ ends, segmentCount, largeCount }: ArenaCut): Generator<number, undefined> {
+    for (let id = 0; id < largeCount; id++) {
+      const large = this.#larges[id]
+      yield large && ends.has(large) ? LARGE + id : 0
+    }
+    for (let id = 1; id < segmentCount; id++) {
+      const segment = this.#segments[id]
+      const end = (segment && ends.get(segment)) ?? 0
+      for (let at = 0; at < end && segment && !segment.isReleased; ) {
+        const location = isDead(segment, at / UNIT_BYTES) ? 0 : this.#location(id, at)
+        at += sizeOfRecord(segment, at / UNIT_BYTES)
+        yield location
+      }
+    }
+  }
 
   /** @param count The number of live records. */
   openView(count: number): ItemsView {
@@ -400,9 +439,11 @@ export class Arena implements Viewed {
       victim.offset += size
       left -= UNIT_BYTES
       if (isDead(this.#segment(location), location & OFFSET_MASK)) continue
+      left -= MOVE_WORK
+      if (owner.reclaim(location)) continue
       owner.move(this.#hashAt(location), location, this.#copy(location, size))
       this.#releaseSmall(location, size)
-      left -= size + MOVE_WORK
+      left -= size
     }
     return true
   }

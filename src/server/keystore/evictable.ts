@@ -147,6 +147,12 @@ export class Evictable {
     return false
   }
 
+  /** Accounts for the removal of all evictable items. */
+  clear(): void {
+    this.bytes = 0
+    this.policy.clear()
+  }
+
   /** Reports an evictable session that its value has revealed. */
   addUnprotected(session: KnownKey): void {
     const isNew = this.unprotected.every(({ form }) => form !== session.form)

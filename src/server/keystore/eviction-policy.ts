@@ -84,9 +84,7 @@ interface Part {
 }
 
 export class EvictionPolicy {
-  readonly #parts = Array.from({ length: 2 ** PART_BITS }, (): Part => {
-    return { slots: new Uint32Array(2 * SLOTS_MIN), liveCount: 0, usedCount: 0 }
-  })
+  readonly #parts = Array.from({ length: 2 ** PART_BITS }, emptyPart)
   #liveCount = 0
   /** The size of the items, as of the last addition. */
   #totalBytes = 1
@@ -140,6 +138,16 @@ export class EvictionPolicy {
   /** The number of items. */
   get count(): number {
     return this.#liveCount
+  }
+
+  /** Removes all items, and their ghosts. */
+  clear(): void {
+    for (const part of this.#parts) {
+      if (part.slots.byteLength > UNMAPPED_BYTES_MAX) free(part.slots.buffer as ArrayBuffer)
+      Object.assign(part, emptyPart())
+    }
+    this.#liveCount = 0
+    this.#handSlot = 0
   }
 
   /** Removes an item that was added. @returns whether it was read at any server. */
@@ -312,6 +320,10 @@ export class EvictionPolicy {
     }
     if (slots.byteLength > UNMAPPED_BYTES_MAX) free(slots.buffer as ArrayBuffer)
   }
+}
+
+function emptyPart(): Part {
+  return { slots: new Uint32Array(2 * SLOTS_MIN), liveCount: 0, usedCount: 0 }
 }
 
 function createSlots(length: number): Uint32Array {

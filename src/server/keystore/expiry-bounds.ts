@@ -7,6 +7,7 @@ import { HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 const BUCKET_BITS = 12
 export const BUCKETS = 2 ** BUCKET_BITS
 const BUCKET_HASHES = HASHES / BUCKETS
+export const NO_BUCKETS: ReadonlySet<number> = new Set()
 
 export function bucketOf(hash: number): number {
   return hash >>> (32 - BUCKET_BITS)

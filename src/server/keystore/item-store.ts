@@ -18,7 +18,8 @@ import type { KnownKey } from '../../protocol/known-keys.ts'
 import { Arena } from './arena.ts'
 import { Evictable, type EvictionRule } from './evictable.ts'
 import { isExpired } from './expiry.ts'
-import { BUCKETS, bucketOf, ExpiryBounds, rangeOfBucket } from './expiry-bounds.ts'
+import { BUCKETS, bucketOf, ExpiryBounds, NO_BUCKETS, rangeOfBucket } from './expiry-bounds.ts'
+import { FlushedItems } from './flushed-items.ts'
 import { HashIndex } from './hash-index.ts'
 import { HEAVY_BYTES, HeavyItems } from './heavy-items.ts'
 import {
@@ -84,6 +85,7 @@ export interface ItemPosition extends KeyPosition {
 export interface ItemObserver {
   /** An item was stored or removed. The key is valid only during the call. */
   changed(key: ItemKey): void
+  /** Any number of items were removed. */
   cleared(): void
 }
 
@@ -99,11 +101,15 @@ const SLICE_BUCKETS = BUCKETS / SLICES
 const COUNTED_AT_ONCE = 8_192
 /** A step of a flush in cache mode ends with the bucket in which it has examined this many items. */
 const FLUSHED_AT_ONCE = 1_000
+/** How many records one step of `reclaim` examines. */
+const RECLAIMED_AT_ONCE = 4_096
+/** A write reclaims twice its size after a flush, so that the cache can fill again in the same memory. */
+const RECLAIMED_PER_WRITE = { countMax: 1_024, sizeFactor: 2 } as const
 /** A sweep is already costly, so it compacts no more than a write of this size would. */
 const SWEEP_CLEAN_BYTES = 64 * 1024
 /** The most items that one search for an expired item examines. */
 const SEARCHED_MAX = 32_768
-const NO_BUCKETS: ReadonlySet<number> = new Set()
+const LONG_AGO_MS = 1
 /** About how many items a sample may look at, for its short and again for its long items. */
 const SAMPLE_LOOKS_MAX = 200_000
 /** Average index memory per item; the actual amount depends on how full the pages are. */
@@ -142,6 +148,10 @@ export class ItemStore {
   readonly #arena = new Arena()
   readonly #heavy = new HeavyItems()
   readonly #index = new HashIndex(this.#arena)
+  readonly #flushed = new FlushedItems(this.#arena, this.#index, (location, hash) => {
+    if (this.#arena.expiresAtMs(location) !== 0) this.#expiringCount--
+    this.#heavy.change(hash, this.#arena.sizeAt(location), -1)
+  })
   readonly uses = new UseTracker(this.#arena, this.#index)
   /** The current call's key and result. Both objects are reused. */
   readonly #key = new ItemKey()
@@ -158,7 +168,12 @@ export class ItemStore {
     return this.#count
   }
 
-  /** Whether any item has an expiry. */
+  /** Includes the flushed items that are not reclaimed yet, which a scan has to pass. */
+  get indexedCount(): number {
+    return this.#count + this.#flushed.count
+  }
+
+  /** Whether any item has an expiry. After a flush, it can be wrongly true for a while. */
   get hasExpiring(): boolean {
     return this.#expiringCount > 0
   }
@@ -182,7 +197,7 @@ export class ItemStore {
 
   /** The part of `bytes` that counts toward `SMALL_BYTES_MAX`. */
   get smallBytes(): number {
-    return this.#bytes - this.#arena.longBytes
+    return this.#bytes + this.#flushed.bytes - this.#arena.longBytes
   }
 
   /** All memory held for records and the index, in use or not. */
@@ -217,7 +232,7 @@ export class ItemStore {
   /** Like `get`, without a copy: the value is valid only until the next change. */
   look(key: string, nowS?: number): StoredItem | undefined {
     this.#key.is(key)
-    const location = this.#index.get(this.#key)
+    const location = this.#locate()
     const item = location === 0 ? undefined : this.#arena.stored(location, this.uses.aheadS)
     if (nowS !== undefined) this.#noteRead(location, nowS)
     return item
@@ -226,7 +241,7 @@ export class ItemStore {
   /** Like `look`, for client replies. The result is valid only until the next call or change. */
   find(key: string, nowS?: number): FoundItem | null {
     this.#key.is(key)
-    const location = this.#index.get(this.#key)
+    const location = this.#locate()
     if (location !== 0) this.#arena.find(location, this.#found)
     if (nowS !== undefined) this.#noteRead(location, nowS)
     return location === 0 ? null : this.#found
@@ -235,7 +250,7 @@ export class ItemStore {
   /** Records a logged command for this key, which protects its item from eviction like a read. */
   noteUse(key: string): void {
     this.#key.is(key)
-    const location = this.#index.get(this.#key)
+    const location = this.#locate()
     if (location !== 0) this.uses.touched(location)
     this.#evictable?.policy.used(this.#key.hash)
   }
@@ -274,7 +289,7 @@ export class ItemStore {
 
   /** Sizes the index of an empty store for this many items, whose hashes cover all ranges. */
   expect(count: number): void {
-    if (this.#count === 0) this.#index.reserve(count)
+    if (this.indexedCount === 0) this.#index.reserve(count)
   }
 
   /** Like `set`, for a key and a value that are in a buffer. */
@@ -301,6 +316,7 @@ export class ItemStore {
     this.clearCount++
     this.#index.clear()
     this.#arena.releaseAll()
+    this.#flushed.clear()
     this.#count = 0
     this.#expiringCount = 0
     this.#bytes = 0
@@ -325,17 +341,31 @@ export class ItemStore {
       this.#removeIn([next, end], isGone)
       next = end + 1
     }
-    this.#arena.clean(Math.min(bytesBefore - this.#bytes, SWEEP_CLEAN_BYTES), this.#index)
+    this.#arena.clean(Math.min(bytesBefore - this.#bytes, SWEEP_CLEAN_BYTES), this.#flushed)
     return next
   }
 
-  /** Removes all evictable items in one step. */
-  evictAll(): void {
+  /**
+   * Removes all evictable items without visiting them, once they have been counted.
+   * @returns how many there were.
+   */
+  flush(): number {
     const evictable = this.#evictable
-    if (!evictable || (evictable.bytes === 0 && !evictable.isCounting)) return
-    const countBefore = this.#count
-    this.#removeIn(ALL_HASHES, (location) => this.#evictableBytesAt(location) > 0)
-    this.removals.evicted += countBefore - this.#count
+    while (evictable?.isCounting) this.countEvictable()
+    if (!evictable?.bytes) return 0
+    const { bytes, policy } = evictable
+    const { count } = policy
+    this.observer?.cleared()
+    this.#flushed.add(evictable.rule, count, bytes - count * INDEX_BYTES)
+    this.#count -= count
+    this.#bytes -= bytes
+    evictable.clear()
+    return count
+  }
+
+  /** Like `flush`, but the items count as evicted. */
+  evictAll(): void {
+    this.removals.evicted += this.flush()
   }
 
   /** Removes the items in one slice of the hash space that have expired by `timeMs`. */
@@ -350,7 +380,7 @@ export class ItemStore {
       const bucket = (first + step) % BUCKETS
       if (this.expiryBounds.isDue(bucket, timeMs)) this.#sweepBucket(bucket, timeMs)
     }
-    this.#arena.clean(Math.min(bytesBefore - this.#bytes, SWEEP_CLEAN_BYTES), this.#index)
+    this.#arena.clean(Math.min(bytesBefore - this.#bytes, SWEEP_CLEAN_BYTES), this.#flushed)
   }
 
   /**
@@ -367,6 +397,7 @@ export class ItemStore {
     this.#index.forEachIn(rangeOfBucket(bucket), (location) => {
       const expiresAtMs = this.#arena.expiresAtMs(location)
       count++
+      if (this.#flushed.has(location)) return
       if (expiresAtMs !== 0) earliestMs = Math.min(earliestMs, expiresAtMs)
       if (!isExpired(expiresAtMs, timeMs)) return
       this.#arena.find(location, this.#found)
@@ -410,10 +441,10 @@ export class ItemStore {
     const evictable = this.#evictable
     if (!evictable?.isCounting) return
     const first = evictable.countedHashes
-    const width = Math.ceil(HASHES * Math.min(1, COUNTED_AT_ONCE / this.#count))
+    const width = Math.ceil(HASHES * Math.min(1, COUNTED_AT_ONCE / this.indexedCount))
     evictable.countedHashes = Math.min(HASHES, first + width)
-    const idleRankOf = this.uses.idleRanks(this.#count)
-    this.#index.forEachIn([first, evictable.countedHashes - 1], (location, hash) => {
+    const idleRankOf = this.uses.idleRanks(this.indexedCount)
+    this.#forEachIn([first, evictable.countedHashes - 1], (location, hash) => {
       this.#pointKeyAt(location, hash)
       evictable.noteKey(this.#key)
       const bytes = this.#evictableBytesAt(location)
@@ -439,14 +470,14 @@ export class ItemStore {
   findEvictable(hash: number): FoundItem | null {
     const location = this.#index.findByHash(hash, (each) => {
       this.#pointKeyAt(each, hash)
-      return this.#evictableBytesAt(each) > 0
+      return this.#evictableBytesAt(each) > 0 && !this.#flushed.has(each)
     })
     return location === 0 ? null : this.#found
   }
 
   evictableKeysIn(range: HashRange): string[] {
     const keys: string[] = []
-    this.#index.forEachIn(range, (location, hash) => {
+    this.#forEachIn(range, (location, hash) => {
       this.#pointKeyAt(location, hash)
       if (this.#evictableBytesAt(location) > 0) keys.push(this.#arena.key(location))
     })
@@ -475,7 +506,8 @@ export class ItemStore {
 
   #isUnlockedKept(location: number, hash: number): boolean {
     this.#pointKeyAt(location, hash)
-    return !this.#isLock(location) && this.#evictableBytesAt(location) === 0
+    if (this.#isLock(location) || this.#flushed.has(location)) return false
+    return this.#evictableBytesAt(location) === 0
   }
 
   #isLock(location: number): boolean {
@@ -489,7 +521,7 @@ export class ItemStore {
     if (victim instanceof VictimPosition) {
       this.#key.pointAt(victim.bytes, victim.keyStart, victim.keyEnd, victim.hash)
     } else this.#key.is(victim.key)
-    const location = this.#index.get(this.#key)
+    const location = this.#locate()
     if (location === 0 || this.#isLock(location)) return
     const isKept = this.#evictableBytesAt(location) === 0
     if (isKept && !mayBeKept) return
@@ -498,19 +530,21 @@ export class ItemStore {
     this.#index.delete(this.#key)
     const cause = isExpired(expiresAtMs, timeMs) ? 'expired' : 'evicted'
     if (isKept && cause === 'evicted') this.removals.evictedKept++
-    this.#arena.clean(this.#reclaim(location, cause), this.#index)
+    this.#arena.clean(this.#reclaim(location, cause), this.#flushed)
   }
 
   /** All items, in no particular order; valid only until the next change. */
   *[Symbol.iterator](): Generator<KeyedItem> {
     for (const location of this.#index.locations()) {
+      if (this.#flushed.has(location)) continue
       yield [this.#arena.key(location), this.#arena.item(location)]
     }
   }
 
   /**
    * The next items in a stable order, for scans that run concurrently with writes (see
-   * `ItemsPart`). They are valid only until the next change.
+   * `ItemsPart`). They are valid only until the next change. Flushed items appear as expired, so that
+   * no call has to pass millions of them.
    * @param after The preceding key, which need not exist any longer; null to start.
    * @param range The hash range to scan; it must contain `after`.
    * @returns fewer than `countMax` only if no more items follow.
@@ -521,10 +555,11 @@ export class ItemStore {
     range = ALL_HASHES,
   ): (readonly [key: string, StoredItem])[] {
     const locations = this.#index.locationsAfter(after, countMax, range)
-    return locations.map((location) => [
-      this.#arena.key(location),
-      this.#arena.stored(location, this.uses.aheadS),
-    ])
+    return locations.map((location) => {
+      const item = this.#arena.stored(location, this.uses.aheadS)
+      const isFlushed = this.#flushed.has(location)
+      return [this.#arena.key(location), isFlushed ? { ...item, expiresAtMs: LONG_AGO_MS } : item]
+    })
   }
 
   /**
@@ -532,48 +567,61 @@ export class ItemStore {
    * their hashes, and as many long ones, chosen by their sizes.
    */
   sample(count: number): SampledItem[] {
-    const sample: SampledItem[] = []
+    // The weights are right only if the flushed items are sampled too.
+    const sample: (SampledItem | null)[] = []
     const take = (range: HashRange, isHeavy: boolean, weight: number): void =>
       this.#index.forEachIn(range, (location, hash) => {
         if (this.#arena.sizeAt(location) >= HEAVY_BYTES !== isHeavy) return
+        if (this.#flushed.has(location)) return void sample.push(null)
         this.#pointKeyAt(location, hash)
         const { key, valueBytes } = this.#found
         sample.push({ key, valueBytes, isKept: this.#evictableBytesAt(location) === 0, weight })
       })
     const heavyCount = this.#heavy.count
-    const lightCount = this.#count - heavyCount
-    const bucketsMax = Math.ceil((BUCKETS * SAMPLE_LOOKS_MAX) / (this.#count || 1))
+    const lightCount = this.indexedCount - heavyCount
+    const bucketsMax = Math.ceil((BUCKETS * SAMPLE_LOOKS_MAX) / (this.indexedCount || 1))
     const wantedCount = Math.min(count, Math.ceil((lightCount * bucketsMax) / BUCKETS), lightCount)
     // A shard has no items in the buckets of other shards, which therefore cost little.
     for (let bucket = 0; bucket < BUCKETS && sample.length < wantedCount; bucket++) {
       take(rangeOfBucket(bucket), false, 1)
     }
     const lightWeight = lightCount / sample.length
-    const light = sample.splice(0).map((item) => ({ ...item, weight: lightWeight }))
+    const light = sample.splice(0).map((item) => item && { ...item, weight: lightWeight })
     const heavyMax = Math.min(bucketsMax, Math.ceil((BUCKETS * count) / (heavyCount || 1)))
     for (const { bucket, weight } of this.#heavy.choose(heavyMax)) {
       take(rangeOfBucket(bucket), true, weight)
     }
-    return [...light, ...sample]
+    return [...light, ...sample].filter((item) => item !== null)
   }
 
   /** Removes the items in a range that are chosen. Only for a store that is being loaded. */
   removeIn(range: HashRange, isChosen: (key: ItemKey, marks: number) => boolean): void {
     const bytesBefore = this.#bytes
     this.#removeIn(range, (location) => isChosen(this.#key, this.#arena.marks(location)))
-    this.#arena.clean(bytesBefore - this.#bytes, this.#index)
+    this.#arena.clean(bytesBefore - this.#bytes, this.#flushed)
   }
 
   /** Keys whose hashes are in this range, in the order of `itemsAfter`. */
   keysIn(range: HashRange, countMax: number): string[] {
+    this.#reclaimIn(range)
     return this.#index
       .locationsAfter(null, countMax, range)
       .map((location) => this.#arena.key(location))
   }
 
-  /** Opens a point-in-time view of all items, in no particular order. Only one can be open. */
+  /**
+   * Opens a point-in-time view of all items, in no particular order. Only one can be open.
+   * A server should finish `reclaim` first, or this call takes as long as all remaining steps.
+   */
   view(): ItemsView {
+    while (this.reclaim());
     return this.#arena.openView(this.#count)
+  }
+
+  /** Takes one step in reclaiming the memory of flushed items. @returns whether any are left. */
+  reclaim(): boolean {
+    this.#flushed.reclaimSome(RECLAIMED_AT_ONCE)
+    return this.#flushed.count > 0
   }
 
   /**
@@ -581,7 +629,7 @@ export class ItemStore {
    * @returns whether there is more to do at once.
    */
   shrink(nowMs: number): boolean {
-    return this.#arena.shrink(nowMs, this.#index) || this.#index.shrink(nowMs)
+    return this.reclaim() || this.#arena.shrink(nowMs, this.#flushed) || this.#index.shrink(nowMs)
   }
 
   /** Whether `shrink` is urgent, because large values cannot use the memory that it frees. */
@@ -603,14 +651,16 @@ export class ItemStore {
     const size = recordBytes(key.length, end - start)
     let changedBytes = size
     this.observer?.changed(key)
-    const before = this.#index.get(key)
+    const stored = this.#index.get(key)
+    const before = this.#flushed.reclaim(stored) ? 0 : stored
+    const mayRewrite = before !== 0 && this.#flushed.count === 0
     const useBefore = before === 0 ? null : this.#arena.useAt(before)
     if (this.#evictable) {
       this.#evictable.noteKey(key)
       const after = this.#evictable.rule.allows(key, fields.marks) ? size + INDEX_BYTES : 0
       this.#evictable.change(key, this.#evictableBytesAt(before), after)
     }
-    if (before !== 0 && this.#arena.mayRewrite(before, key.length, end - start)) {
+    if (mayRewrite && this.#arena.mayRewrite(before, key.length, end - start)) {
       if (this.#arena.expiresAtMs(before) !== 0) this.#expiringCount--
       this.#arena.rewrite(before, fields, value, start, end)
       this.uses.written(before, fields, useBefore)
@@ -627,22 +677,48 @@ export class ItemStore {
       this.#expiringCount++
       this.expiryBounds.add(key.hash, fields.expiresAtMs)
     }
-    this.#arena.clean(changedBytes, this.#index)
+    if (this.#flushed.count > 0) {
+      const { countMax, sizeFactor } = RECLAIMED_PER_WRITE
+      this.#flushed.reclaimSome(Math.min(size, countMax), sizeFactor * size)
+    }
+    this.#arena.clean(changedBytes, this.#flushed)
+  }
+
+  /** The location of the current key's item; 0 for none. */
+  #locate(): number {
+    const location = this.#index.get(this.#key)
+    return this.#flushed.has(location) ? 0 : location
+  }
+
+  #forEachIn(range: HashRange, visit: (location: number, hash: number) => void): void {
+    this.#index.forEachIn(range, (location, hash) => {
+      if (!this.#flushed.has(location)) visit(location, hash)
+    })
+  }
+
+  /** Reclaims the flushed items of a range. */
+  #reclaimIn(range: HashRange): void {
+    if (this.#flushed.count === 0) return
+    const locations: number[] = []
+    this.#index.forEachIn(range, (location) => locations.push(location))
+    for (const location of locations) this.#flushed.reclaim(location)
   }
 
   #delete(): number | null {
+    if (this.#flushed.count > 0 && this.#locate() === 0) return null
     const location = this.#index.delete(this.#key)
     if (location === 0) return null
     this.observer?.changed(this.#key)
     const expiresAtMs = this.#arena.expiresAtMs(location)
     this.#evictable?.change(this.#key, this.#evictableBytesAt(location), 0)
-    this.#arena.clean(this.#forget(location), this.#index)
+    this.#arena.clean(this.#forget(location), this.#flushed)
     return expiresAtMs
   }
 
   /** @param isGone Decides on the item of the current key. */
   #removeIn([first, last]: HashRange, isGone: (location: number) => boolean): void {
     this.#index.sweep(first, last, (location, hash) => {
+      if (this.#flushed.has(location)) return false
       this.#pointKeyAt(location, hash)
       if (!isGone(location)) return false
       this.#evictable?.change(this.#key, this.#evictableBytesAt(location), 0)
@@ -656,6 +732,7 @@ export class ItemStore {
     const [first, last] = rangeOfBucket(bucket)
     let earliestMs = Number.POSITIVE_INFINITY
     this.#index.sweep(first, last, (location, hash) => {
+      if (this.#flushed.has(location)) return false
       const expiresAtMs = this.#arena.expiresAtMs(location)
       if (isExpired(expiresAtMs, timeMs)) {
         this.#pointKeyAt(location, hash)

@@ -215,6 +215,11 @@ export class StateMachine {
     return this.#config.cacheMode === 'on' && configProtocol(this.#config) >= SINCE.cacheMode
   }
 
+  /** Whether a flush in cache mode is one entry. Shards flush in steps, which follow their migrations. */
+  get flushesAtOnce(): boolean {
+    return !this.#config.shard && configProtocol(this.#config) >= SINCE.flushesAtOnce
+  }
+
   /** Whether kept items may be evicted as a last resort. A new shard inherits this setting too. */
   get evictsKept(): boolean {
     return this.#config.whenFull === 'evict' && configProtocol(this.#config) >= SINCE.whenFull
@@ -743,9 +748,13 @@ export class StateMachine {
     return OK
   }
 
-  /** A pending flush of all items stays. See service/cache-flushes.ts for the rest. */
+  /** A pending flush of all items stays. See service/cache-flushes.ts for a flush in steps. */
   #applyCacheFlush(exptime: number): CommandReply {
-    if (exptime <= 0) return { line: selectiveReply(this.evictionVersion) }
+    if (exptime <= 0 && !this.flushesAtOnce) return { line: selectiveReply(this.evictionVersion) }
+    if (exptime <= 0) {
+      this.#items.flush()
+      return OK
+    }
     const atMs = expiryOf(exptime, this.#timeMs)
     if (atMs > this.#timeMs) this.#cache = withPendingFlush(this.#cache, atMs)
     return SCHEDULED
@@ -867,6 +876,10 @@ export class StateMachine {
       this.#flush(this.#flushes.next)
     }
     this.#cache = atTime(this.#cache, timeMs)
+    if (this.#cache.dueFlushMs !== 0 && this.flushesAtOnce) {
+      this.#items.flush()
+      this.#cache = withFlushComplete(this.#cache, this.#cache.dueFlushMs)
+    }
     if (toSecond !== fromSecond) this.sessions.expire()
     if (!this.#items.hasExpiring) return
     if (configProtocol(this.#config) >= SINCE.eviction) return this.#sweepSince(fromMs)

@@ -25,10 +25,11 @@ export interface UseBlock {
 }
 
 /** Encodes the use of about `itemCount` items from the hash `first` on, or of all that remain. */
-export function encodeUses({ uses, count }: ItemStore, first: number, itemCount: number): UseBlock {
+export function encodeUses(items: ItemStore, first: number, itemCount: number): UseBlock {
+  const { uses, indexedCount } = items
   const numbers: number[] = []
   let last = first
-  for (const range of hashSteps(count, itemCount / STEPS_PER_BLOCK, first)) {
+  for (const range of hashSteps(indexedCount, itemCount / STEPS_PER_BLOCK, first)) {
     uses.collect(range, numbers)
     last = range[1]
     if (last === HASHES - 1 || numbers.length / 2 >= itemCount) break

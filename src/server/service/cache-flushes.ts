@@ -1,10 +1,10 @@
 /**
  * Completes `flush_all` in cache mode, where it removes only the evictable items.
  *
- * The log decides what a flush means. If it answers that the flush is selective, this server scans
- * the hash space with `flush_range` commands, each of which removes about a thousand items. They are
- * routed like writes of a key, so they wait for a migration, follow it, and survive a failover. Each
- * step is a legal eviction, so a scan may be repeated, and needs no replicated cursor.
+ * The log decides what a flush means. With shards or older members, it answers that the flush is
+ * selective. This server then scans the hash space with `flush_range` commands, each of which removes
+ * about a thousand items. They are routed like writes of a key, so they wait for a migration, follow it, and
+ * survive a failover. Each step is a legal eviction, so a scan may be repeated, and needs no replicated cursor.
  */
 
 import type { Clock, Timers } from '../../io/io.ts'
@@ -89,8 +89,15 @@ export class CacheFlushes {
   }
 
   /** @param command A `flush_all`, which may be numbered; valid only during the call. */
-  flush(command: Buffer, waiter: Waiter): void {
-    const { replica, write } = this.#options
+  flush(command: Buffer, waiter: Waiter, sinceMs = this.#nowMs): void {
+    const { io, replica, write, requestTimeoutMs } = this.#options
+    // After a change of the lists, the flush would first count the remaining items in one step.
+    const machine = replica()?.machine
+    const mustCount = machine?.flushesAtOnce && machine.items.evictable?.isCounting
+    if (mustCount && this.#nowMs < sinceMs + requestTimeoutMs) {
+      const copy = Buffer.from(command)
+      return void io.timers.after(RETRY_MS, () => this.flush(copy, waiter, sinceMs))
+    }
     const once = isOnceAt(command, 0) ? readOnce(command, 0) : null
     const isOfAll = isFlushOfAll(command)
     const onLogged = (outcome: WriteOutcome): void => {

@@ -342,6 +342,7 @@ export class KeystoreFiles {
     await this.#inFlight
     if (this.#isBackingUp) throw new Error('busy: another backup is in progress')
     this.#isBackingUp = true
+    await this.#awaitReclaimed()
     const machine = this.#options.machine()
     const header = this.#headerOf(machine)
     const backup = await memoryBackup(() => {
@@ -459,6 +460,12 @@ export class KeystoreFiles {
     }
   }
 
+  /** Opening a view would otherwise reclaim all flushed items in one step. */
+  async #awaitReclaimed(): Promise<void> {
+    const { io, machine } = this.#options
+    while (machine().items.reclaim()) await new Promise<void>((resolve) => io.timers.soon(resolve))
+  }
+
   async #writeTo(to: ReplacingDisk, signal: AbortSignal): Promise<void> {
     const { io, directory, disk, store } = this.#options
     const { segmentBytes, isStopped } = this.#options
@@ -469,6 +476,7 @@ export class KeystoreFiles {
       disk.growthUntilFile(segmentBytes) < segmentBytes
     if (isTight && !isStopped()) await store.endSegment()
     if (isTight && disk.isPaced) await this.#awaitApplied(this.#options.raft.log.stableIndex)
+    await this.#awaitReclaimed()
     const machine = this.#options.machine()
     const header = this.#headerOf(machine)
     const sessions = machine.sessions.encoded()

@@ -6,9 +6,6 @@
  * refused write of an evictable key removes the old value instead. Once even removals are refused,
  * it removes all evictable items with one entry, for which the reserve file has room. Deletes of kept
  * keys may use that file too, because a refused logout leaves a session valid.
- *
- * Removing all evictable items with one entry blocks the server, but a flush in steps could be cut
- * short.
  */
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import { parseCommand } from '../../protocol/commands/commands.ts'

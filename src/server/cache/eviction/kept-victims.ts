@@ -66,7 +66,7 @@ export class KeptVictims {
     const meanBytes = items.keptBytes / (items.count - (items.evictable?.policy.count ?? 0))
     const sample: EvictionCandidate[] = []
     let bytes = 0
-    for (const range of hashSteps(items.count, SAMPLE_SIZE.least, this.#nextHash)) {
+    for (const range of hashSteps(items.indexedCount, SAMPLE_SIZE.least, this.#nextHash)) {
       for (const candidate of items.keptIn(range).filter(isEligible)) {
         sample.push(candidate)
         bytes += candidate.bytes

@@ -112,7 +112,7 @@ export class LastResort {
     if (this.#sampledTerm === raft.term || !this.#areClassesKnown) return
     this.#sampledTerm = raft.term
     const { items } = state.machine
-    const [range] = hashSteps(items.count, SESSION_SAMPLE_SIZE)
+    const [range] = hashSteps(items.indexedCount, SESSION_SAMPLE_SIZE)
     if (!range) return
     const sample: { hash: number; use: ItemUse }[] = []
     items.uses.forEachIn(range, (hash, use) => sample.push({ hash, use }))

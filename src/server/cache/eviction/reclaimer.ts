@@ -25,6 +25,7 @@ import type { LogEntry } from '../../log/record.ts'
 import { configProtocol } from '../../raft/config.ts'
 import type { Raft } from '../../raft/raft.ts'
 import type { EntryId } from '../../raft/types.ts'
+import { SearchBudget } from './search-budget.ts'
 
 /** Whether a write fits: now, once the entries in flight have been applied, or not at all. */
 export type Fit = 'now' | 'soon' | 'never'
@@ -38,8 +39,6 @@ const STEP_BYTES = 256 * 1024
 const LINE_VICTIMS_MAX = 128
 /** The most items that searches for expired items examine in one turn, however many writes wait. */
 const EXAMINED_MAX = 32_768
-/** If eviction is possible, the search ends once it has examined this many per expired item. */
-const EXAMINED_PER_EXPIRED = 64
 /** How many other victims are tried in place of a possible session that LRU would still hold. */
 const SESSION_CHANCES = 8
 
@@ -80,6 +79,7 @@ export class Reclaimer {
   readonly #chosen = new Set<number>()
   readonly #sweeping = new Set<number>()
   #nextBucket = 0
+  readonly #budget = new SearchBudget()
   /** How many items were examined at this log time, which stands still during a turn. */
   #examined = { timeMs: 0, count: 0 }
 
@@ -142,6 +142,7 @@ export class Reclaimer {
   /** Proposes to evict these items. @returns false if Raft refuses that. */
   evict(all: readonly ChosenVictim[], kind: 'kept' | 'evictable'): boolean {
     if (kind === 'evictable') this.onEvicting(all)
+    this.#budget.evicted(all.length)
     for (let at = 0; at < all.length; at += LINE_VICTIMS_MAX) {
       const victims = all.slice(at, at + LINE_VICTIMS_MAX)
       const hashes = victims.map(({ hash }) => hash | 0)
@@ -225,22 +226,23 @@ export class Reclaimer {
     const keys = configProtocol(raft.config) < SINCE.eviction ? ([] as string[]) : null
     if (this.#examined.timeMs !== timeMs) this.#examined = { timeMs, count: 0 }
     const examined = this.#examined
-    const firstCount = examined.count
-    let [bytes, expiredCount] = [0, 0]
+    let bytes = 0
     let isSwept = false
     while (this.#pendingBytes + bytes < goalBytes && examined.count < EXAMINED_MAX) {
-      if (mayEvict && examined.count - firstCount > EXAMINED_PER_EXPIRED * (expiredCount + 1)) break
+      if (mayEvict && !this.#budget.isLeft) break
       const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, this.#sweeping)
       isSwept = bucket === null
       if (bucket === null) break
       this.#nextBucket = (bucket + 1) % BUCKETS
-      const countBefore = expiredCount
-      examined.count += items.findExpired(bucket, timeMs, (found, size) => {
+      let expiredCount = 0
+      const count = items.findExpired(bucket, timeMs, (found, size) => {
         bytes += size
         expiredCount++
         keys?.push(found.key)
       })
-      if (expiredCount === countBefore) continue
+      examined.count += count
+      if (mayEvict) this.#budget.searched(count, expiredCount)
+      if (expiredCount === 0) continue
       buckets.push(bucket)
       this.#sweeping.add(bucket)
     }

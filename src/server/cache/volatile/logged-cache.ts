@@ -26,7 +26,7 @@ export class LoggedCache {
     this.#evictable = items.evictable
     if (!items.evictable) return
     const isPossibleSession = possibleSessionsUnder(items.evictable.lists)
-    for (const range of hashSteps(items.count, REMOVED_AT_ONCE))
+    for (const range of hashSteps(items.indexedCount, REMOVED_AT_ONCE))
       this.#wasEmpty &&= items.evictableKeysIn(range).every((key) => isPossibleSession(key))
     items.observer = {
       changed: ({ hash }) => {
@@ -59,14 +59,15 @@ export function* removalsOfCache(
   persistsSessions: boolean,
   searched?: LoggedCache,
 ): Generator<Buffer> {
-  const { evictable, count } = machine.items
+  const { evictable, indexedCount } = machine.items
   while (evictable?.isCounting) machine.items.countEvictable()
   if (!evictable?.bytes) return
   if (!persistsSessions && areSameLists(evictable.lists, lists)) return yield EVICT_ALL
   const rule = new EvictionRule(lists)
   const exceptions = persistsSessions ? [evictable.lists, lists].map(possibleSessionsUnder) : []
   // Each start with possible sessions examines all keys, so it must not copy their values.
-  for (const range of searched?.rangesIn(machine.items) ?? hashSteps(count, REMOVED_AT_ONCE)) {
+  for (const range of searched?.rangesIn(machine.items) ??
+    hashSteps(indexedCount, REMOVED_AT_ONCE)) {
     const victims = machine.items
       .evictableKeysIn(range)
       .filter(

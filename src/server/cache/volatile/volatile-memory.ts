@@ -7,12 +7,14 @@
 import { hashOfCommand } from '../../../protocol/commands/command-shard.ts'
 import type { AppliedState } from '../../keystore/applied-state.ts'
 import { SMALL_BYTES_MAX } from '../../keystore/arena.ts'
+import { BUCKETS, NO_BUCKETS } from '../../keystore/expiry-bounds.ts'
 import { idleScoreOf } from '../../keystore/item-use.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
 import type { FileWatch } from '../../log/file-watch.ts'
 import type { DiskConditions } from '../../members/disk-conditions.ts'
 import type { LastResort } from '../eviction/last-resort.ts'
 import { type ChosenVictim, nextVictimIn, type Reclaimer } from '../eviction/reclaimer.ts'
+import { SearchBudget } from '../eviction/search-budget.ts'
 
 /** How much is evicted at once, beyond what a write has added. */
 const STEP_BYTES = 256 * 1024
@@ -41,6 +43,7 @@ export class VolatileMemory {
   readonly #options: VolatileMemoryOptions
   readonly #cache: StateMachine
   #nextBucket = 0
+  readonly #budget = new SearchBudget()
   readonly #spared = new Set<number>()
 
   constructor(options: VolatileMemoryOptions) {
@@ -97,9 +100,7 @@ export class VolatileMemory {
     const { items, timeMs } = this.#cache
     const spared = this.#spared
     spared.clear()
-    const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, spared)
-    if (bucket !== null) items.sweepBuckets(bucket, 1, timeMs)
-    this.#nextBucket = bucket ?? 0
+    if (this.#budget.isLeft) this.#sweepBucket()
     const hash = line && hashOfCommand(line)
     if (hash !== null) spared.add(hash | 0)
     for (let freedBytes = 0; this.#excessBytes > 0; ) {
@@ -110,8 +111,19 @@ export class VolatileMemory {
       const evicted = logged ?? victim
       if (!evicted) return false
       freedBytes += evicted.bytes
+      this.#budget.evicted(1)
     }
     return false
+  }
+
+  #sweepBucket(): void {
+    const { items, timeMs } = this.#cache
+    const bucket = items.expiryBounds.nextDue(this.#nextBucket, timeMs, NO_BUCKETS)
+    this.#nextBucket = bucket ?? 0
+    if (bucket === null) return
+    const { count } = items
+    items.sweepBuckets(bucket, 1, timeMs)
+    this.#budget.searched(count / BUCKETS, count - items.count)
   }
 
   /** Evicts the next logged item, unless the volatile item `rival` has been used less. */

@@ -1,0 +1,109 @@
+/**
+ * The evictable items that a flush has removed, and whose records are still in the arena and the index.
+ *
+ * A flush visits no item. It notes which records exist, and which rule decided that a key is evictable.
+ * The store treats a record that matches both as absent, even if its key has become kept since. Such
+ * records are reclaimed in steps, in the order of the arena, so that whole segments become free early.
+ *
+ * Flushed records are local to this server: no count, snapshot or reply depends on whether they have been
+ * reclaimed. A record that predates a flush must not be updated in place, or the flush would cover its new value.
+ */
+import { violated } from '../../protocol/invariant.ts'
+import { hashOfBytes } from '../../protocol/key-hash.ts'
+import type { Arena, ArenaCut, Owner } from './arena.ts'
+import type { EvictionRule } from './evictable.ts'
+import type { HashIndex } from './hash-index.ts'
+import { FoundItem } from './item.ts'
+import { ItemKey } from './item-key.ts'
+
+interface Flush {
+  readonly rule: EvictionRule
+  readonly cut: ArenaCut
+  /** The records that reclaiming has not examined yet. */
+  readonly locations: Iterator<number, undefined>
+}
+
+export class FlushedItems implements Owner {
+  count = 0
+  /** The size of their records. */
+  bytes = 0
+  /** Oldest first. */
+  #flushes: Flush[] = []
+  readonly #arena: Arena
+  readonly #index: HashIndex
+  readonly #onReclaiming: (location: number, hash: number) => void
+  /** The record that was tested last. Most tests need no hash of its key. */
+  readonly #found = new FoundItem()
+  readonly #key = new ItemKey()
+
+  /** @param onReclaiming Called before a record is released. */
+  constructor(
+    arena: Arena,
+    index: HashIndex,
+    onReclaiming: (location: number, hash: number) => void,
+  ) {
+    this.#arena = arena
+    this.#index = index
+    this.#onReclaiming = onReclaiming
+  }
+
+  /** @param count How many further items the rule covers. Likewise `bytes`. */
+  add(rule: EvictionRule, count: number, bytes: number): void {
+    this.count += count
+    this.bytes += bytes
+    const cut = this.#arena.cut()
+    // This flush covers an earlier flush by the same rule. The oldest stays, so that reclaiming makes progress.
+    this.#flushes = this.#flushes.filter((each, at) => at === 0 || each.rule !== rule)
+    this.#flushes.push({ rule, cut, locations: this.#arena.locationsBefore(cut) })
+  }
+
+  /** Call it when the arena has released all records. */
+  clear(): void {
+    this.count = 0
+    this.bytes = 0
+    this.#flushes = []
+  }
+
+  /** @param location 0 for none. */
+  has(location: number): boolean {
+    if (this.count === 0 || location === 0) return false
+    for (const { rule, cut } of this.#flushes) {
+      if (!this.#arena.isBefore(cut, location)) continue
+      const found = this.#found
+      this.#arena.find(location, found)
+      if (found.largeKey !== null) this.#key.is(found.largeKey)
+      else this.#key.pointAt(found.bytes, found.keyStart, found.valueStart, 0)
+      if (rule.allows(this.#key, found.marks)) return true
+    }
+    return false
+  }
+
+  /** Reclaims this record if it was flushed. @returns whether it was. */
+  reclaim(location: number): boolean {
+    if (!this.has(location)) return false
+    const key = this.#key
+    key.hash = hashOfBytes(key.bytes, key.start, key.start + key.length)
+    this.#index.delete(key)
+    this.#onReclaiming(location, key.hash)
+    this.bytes -= this.#arena.release(location)
+    if (--this.count === 0) this.clear()
+    return true
+  }
+
+  /** Ends once it has examined `countMax` records, or has reclaimed `bytesMax`. */
+  reclaimSome(countMax: number, bytesMax = Number.POSITIVE_INFINITY): void {
+    const goalBytes = this.bytes - bytesMax
+    for (let left = countMax; left > 0 && this.bytes > goalBytes; left--) {
+      const [oldest] = this.#flushes
+      if (!oldest && this.count > 0) violated('flushed items are missing', { count: this.count })
+      if (!oldest) return
+      const location = oldest.locations.next().value
+      if (location === undefined) this.#flushes.shift()
+      else this.reclaim(location)
+    }
+  }
+
+  move(hash: number, from: number, to: number): void {
+    this.#index.move(hash, from, to)
+  }
+}
