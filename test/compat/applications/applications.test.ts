@@ -2,6 +2,8 @@
  * Unmodified applications from Debian's packages go through the steps, and the test prints what
  * their users have seen. Each step continues from the previous one. With the stock client settings,
  * only the restarts are checked. COMPARE=1 runs the other steps with those settings too, and adds memcached.
+ * DEATHS=10 runs only the takeover, the growth and ten dead leaders, with the stock settings. It is a
+ * measurement, and checks only that the users and the cluster recover.
  *
  * With our settings, a page may fail only if it meets a closed port, or a connection that `kill -9` has
  * broken. LemonLDAP::NG runs without its local session caches, which would hide the store.
@@ -15,14 +17,16 @@ import { makeDirectory } from '../../support/processes.ts'
 import type { Container } from '../package/container.ts'
 import { canBootWith } from '../package/debian.ts'
 import { type Application, MEDIAWIKI, SIMPLESAMLPHP } from './applications.ts'
+import { type Death, killAndReviveLeader } from './deaths.ts'
 import { buildImage } from './machine.ts'
 import { addOurSettings, type Column, Site } from './site.ts'
 import { STEPS } from './steps.ts'
-import { type Cell, formatTable } from './table.ts'
+import { type Cell, formatDeaths, formatTable } from './table.ts'
 import type { Visit } from './users.ts'
 
 const SLOW = { timeout: 600_000 }
 const FILE_SYSTEMS_MS = 1_200_000
+const DEATH_COUNT = Number(process.env.DEATHS ?? 0)
 const SHOW_LOGS = `tail /var/log/apache2/error.log
   journalctl --lines 20 --output short-unix --unit raftcached-serve`
 
@@ -51,9 +55,15 @@ function defineTests() {
   }, FILE_SYSTEMS_MS)
 
   afterAll(async () => {
-    process.stdout.write(`${formatTable(columns, cells)}\n`)
+    if (!DEATH_COUNT) process.stdout.write(`${formatTable(columns, cells)}\n`)
     await rm(directory, { recursive: true })
   }, FILE_SYSTEMS_MS)
+
+  if (DEATH_COUNT) {
+    const timeout = FILE_SYSTEMS_MS + DEATH_COUNT * SLOW.timeout
+    test(`the leader dies ${DEATH_COUNT} times`, { timeout }, () => measureDeaths(directory, image))
+    return
+  }
 
   test('MediaWiki and SimpleSAMLphp outlast a pause only with our settings', SLOW, async () => {
     const site = new Site(mkdtempSync(join(directory, 'site-')), STOCK)
@@ -93,6 +103,20 @@ function defineTests() {
       })
     }
   })
+}
+
+async function measureDeaths(directory: string, image: Container): Promise<void> {
+  const site = new Site(mkdtempSync(join(directory, 'site-')), STOCK)
+  onTestFinished(() => site.stop(), FILE_SYSTEMS_MS)
+  await site.start(image)
+  for (const step of STEPS) if (step.isSetup) await site.browseDuring(() => step.run(site))
+  const reads = await site.front.run('raftcached config reads')
+  const deaths: Death[] = []
+  try {
+    while (deaths.length < DEATH_COUNT) deaths.push(await killAndReviveLeader(site))
+  } finally {
+    process.stdout.write(`${reads}\n\n${formatDeaths(deaths)}\n`)
+  }
 }
 
 /**

@@ -118,16 +118,23 @@ async function grow({ machines: [first, ...others] }: Site): Promise<Outcome> {
   return {}
 }
 
-/** With memcached, the machine that has the sessions dies, and the users meet another's memcached. */
+/**
+ * The death is silent, because `kill` unplugs the machine first. With memcached, the machine that has
+ * the sessions dies, and the users meet another's memcached.
+ */
 async function killLeader(site: Site): Promise<Outcome> {
-  const [first, second, third] = site.machines
-  const leader = site.column.server === 'memcached' ? first : await findLeader(site)
-  await site.moveUsersTo(leader === second ? third : second)
+  const leader = site.column.server === 'memcached' ? site.machines[0] : await findLeader(site)
+  await moveUsersFrom(site, leader)
   await leader.kill()
   return {}
 }
 
-async function findLeader({ front, machines }: Site): Promise<BridgedMachine> {
+export function moveUsersFrom(site: Site, leader: BridgedMachine): Promise<void> {
+  const [, second, third] = site.machines
+  return site.moveUsersTo(leader === second ? third : second)
+}
+
+export async function findLeader({ front, machines }: Site): Promise<BridgedMachine> {
   const { members, leader }: Overview = JSON.parse(await front.run('raftcached status --json'))
   const { sip } = members.find(({ id }) => id === leader) ?? {}
   const machine = machines.find(({ address }) => address === sip)
