@@ -211,7 +211,9 @@ async function chooseReadMode(run: ProcedureRun, local: ClusterAccess): Promise<
   const settings = await localStats(local, 'stats settings')
   const cacheMode = settings.get('cache_mode') === 'on' ? 'on' : undefined
   const isSuitable = suitsCacheLeases({ cacheMode, eviction: listsIn(settings) })
-  if (isSuitable && settings.has('read_mode_is_default'))
+  // The only remaining member of a cluster still has `growth on` when it runs without its token.
+  const isNewCluster = settings.get('growth') !== 'on'
+  if (isSuitable && isNewCluster && settings.has('read_mode_is_default'))
     await changeSetting(run, local, 'read-mode cache-lease')
 }
 
