@@ -210,13 +210,14 @@ export async function adoptOptions(
   spoken = PROTOCOL,
 ): Promise<void> {
   const { raft, admin, machine, clocks } = replica
-  const { members, startOptions: record } = raft.config
+  const { members, lineage, startOptions: record } = raft.config
   if (!record || members.length > 1) return
   // A volatile cache has spared the kept keys in a flush, which now takes cache mode.
   const isCacheMode = given.isCacheMode ?? (record.isVolatile || undefined)
   const options = { ...given, isCacheMode, isVolatile: undefined, persistsSessions: undefined }
+  const isNewCluster = lineage === undefined
   // Possible sessions are evictable from now on, so a lease would serve them.
-  const choosesReads = !record.persistsSessions && spoken >= SINCE.cacheLeases
+  const choosesReads = isNewCluster && !record.persistsSessions && spoken >= SINCE.cacheLeases
   await repeatUntilDone(io, () => {
     const asked = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
     const next = choosesReads ? withDefaultReads(asked) : asked

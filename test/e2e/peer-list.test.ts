@@ -19,11 +19,14 @@ const WAIT_MS = 40_000
 
 let directory: string
 let members: [Member, Member, Member]
+/** The flags for the kept keys of later starts. */
+let kept: string[]
 const keyFile = (): string => join(directory, 'key')
 const peerOf = ({ port }: Member): string => `127.0.0.1:${port + 1}`
 
 beforeEach(async () => {
   directory = makeDirectory()
+  kept = ['--keep', 'session:']
   writeFileSync(keyFile(), '0123456789abcdef'.repeat(4), { mode: 0o600 })
   const first = await freePorts(6)
   const memberAt = (at: number): Member => {
@@ -37,7 +40,7 @@ afterEach(async () => {
 })
 
 function serve(member: Member, ...flags: string[]): void {
-  const own = ['-p', `${member.port}`, '--data', member.data, '--keep', 'session:']
+  const own = ['-p', `${member.port}`, '--data', member.data, ...kept]
   const child = spawn(process.execPath, [commandPath('store'), 'serve', ...own, ...flags])
   member.log = ''
   member.child = child
@@ -73,6 +76,18 @@ async function sessionAt(member: Member): Promise<string> {
   return (await runCli('client', ['read', 'session:1', ...at(member)])).stdout
 }
 
+async function readsAt(member: Member): Promise<string | undefined> {
+  const { stdout } = await runCli('store', ['config', 'reads', ...at(member)])
+  return /^reads: ([\w-]+)/.exec(stdout)?.[1]
+}
+
+/** Without its peers, only a former single server gets this far. */
+async function restartWithPeers(member: Member): Promise<void> {
+  await stop(member)
+  start(member)
+  await logged(member, 'listening on')
+}
+
 async function awaitVoters(): Promise<void> {
   for (const member of members) {
     const hasVoters = async (): Promise<boolean> => {
@@ -97,6 +112,8 @@ test('three servers form a cluster, and two empty servers wait for the third', a
   await runCli('client', ['set', 'session:1', 'alice', ...at(second)])
   await runCli('client', ['flush', ...at(first)])
   expect(await sessionAt(third)).toContain('alice')
+  expect(await readsAt(third)).toBe('cache-lease')
+  await runCli('store', ['config', 'reads', 'quorum', ...at(third)])
 
   await Promise.all(members.map(stop))
   for (const member of [first, second]) {
@@ -111,6 +128,7 @@ test('three servers form a cluster, and two empty servers wait for the third', a
   start(third, '--keep', 'cart:')
   await awaitVoters()
   expect(await sessionAt(first)).toContain('alice')
+  expect(await readsAt(first)).toBe('quorum')
   const { stdout } = await tryCli('store', ['status', '--json', ...at(first)])
   expect(stdout).toContain('raftcached config keep --add cart:')
 })
@@ -135,6 +153,31 @@ test('one single server brings its data, and a second single server is refused',
   await awaitVoters()
   await runCli('client', ['flush', ...at(first)])
   expect(await sessionAt(first)).toContain(`${third.port}`)
+  expect(await readsAt(first)).toBe('cache-lease')
+})
+
+test.each([
+  ['--persist-sessions', ['--persist-sessions'], false],
+  ['a chosen quorum', [], true],
+])('a single server with %s starts its cluster with quorum', async (_, flags, isChosen) => {
+  const [first] = members
+  serve(first, ...flags)
+  await logged(first, 'listening on')
+  if (isChosen) await runCli('store', ['config', 'reads', 'quorum', ...at(first)])
+  await restartWithPeers(first)
+  expect(await readsAt(first)).toBe('quorum')
+})
+
+test('a cluster keeps its read mode at a later start, even with one member', async () => {
+  const [first] = members
+  kept = []
+  serve(first)
+  await logged(first, 'listening on')
+  await restartWithPeers(first)
+  await runCli('store', ['config', 'keep', 'session:', ...at(first)])
+  expect(await readsAt(first)).toBe('quorum')
+  await restartWithPeers(first)
+  expect(await readsAt(first)).toBe('quorum')
 })
 
 test('nobody is told to give up a directory whose data a damaged vote has set aside', async () => {
