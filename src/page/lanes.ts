@@ -2,7 +2,7 @@
  * Renders the leader history as a timeline lane per server, and as text. Pure.
  *
  * A lane is thick while its server led, thin while it ran, red while it was unreachable, and dotted
- * where that is unknown. A gap begins at the old leader's last message, up to 100 ms too early.
+ * where that is unknown. A gap begins at the old leader's last message, up to a heartbeat too early.
  */
 import type { Period } from './history.ts'
 import type { LeadershipPeriod, ServerRow, Shard } from './snapshot.ts'

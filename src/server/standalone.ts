@@ -217,7 +217,8 @@ export async function adoptOptions(
   const options = { ...given, isCacheMode, isVolatile: undefined, persistsSessions: undefined }
   const isNewCluster = lineage === undefined
   // Possible sessions are evictable from now on, so a lease would serve them.
-  const choosesReads = isNewCluster && !record.persistsSessions && spoken >= SINCE.cacheLeases
+  const hasPossibleSessions = record.persistsSessions || given.persistsSessions
+  const choosesReads = isNewCluster && !hasPossibleSessions && spoken >= SINCE.cacheLeases
   await repeatUntilDone(io, () => {
     const asked = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
     const next = choosesReads ? withDefaultReads(asked) : asked

@@ -16,7 +16,7 @@ export const SETTING_VALUES = {
   itemSizeMax: optional(isCount),
   /**
    * Which reads use leases; see `leaseScopeOf`. Absent: none do, and nobody has chosen `quorum`.
-   * Versions before 18 reject a configuration with any value but `lease`.
+   * Versions before 18 know only `lease`.
    */
   reads: optional(oneOf(...READ_MODES)),
   /** `on`: fills do not wait for the disk, and `flush_all` removes only evictable items. */
@@ -76,7 +76,7 @@ export interface Setting {
 const READ_MODE_TEXTS: Readonly<Record<string, string>> = {
   quorum: 'a majority of the machines confirms each read',
   'cache-lease':
-    'each machine answers hits of cached keys from its own memory, and a majority confirms all other reads',
+    'in cache mode with kept keys, each machine answers cached hits by itself; a majority confirms all other reads',
   // Scripts may expect this output, although followers hold leases too.
   lease: 'the leader answers alone for as long as nobody else can be elected',
 } satisfies Record<ReadMode, string>
@@ -248,7 +248,7 @@ export function joinedSettings(all: readonly SettingValues[]): SettingValues {
   return withPortableReads(values)
 }
 
-/** Drops a value of `reads` that versions before 18 would reject. Shards have no use for those values. */
+/** Drops a value of `reads` that versions before 18 would reject in the plan of a shard. Shards have no use for those values. */
 export function withPortableReads<T extends SettingValues>(values: T): T {
   const { reads, ...rest } = values
   return reads === 'lease' ? values : (rest as T)

@@ -12,6 +12,7 @@ import type { Disk, FileLock, Io } from '../../io/io.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { HASHES, widthOf } from '../../protocol/cluster/hash-ranges.ts'
+import { withPortableReads } from '../../protocol/cluster/settings.ts'
 import { groupIdOf, rangesOf, shardOfKey } from '../../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
@@ -155,7 +156,8 @@ function configFor(
 ): Config {
   const config = { ...settings, members, floor: 2 }
   if (!position) return config
-  return { ...config, protocol: Math.max(configProtocol(config), SINCE.shards), shard: position }
+  const protocol = Math.max(configProtocol(config), SINCE.shards)
+  return { ...withPortableReads(config), protocol, shard: position }
 }
 
 /** The restored backup is the new cluster's last good backup. Its schedule is not carried over. */

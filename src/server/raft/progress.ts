@@ -46,6 +46,9 @@ export class Progress {
   logRead: LogRead | null = null
   /** When the peer last made progress or responded while up to date (CheckQuorum in raft.ts). */
   contactMs: number
+  /** The most bytes of a snapshot that the peer has had since it fell behind, and when it last got further. */
+  snapshotBytes = 0
+  snapshotAdvancedMs = Number.NEGATIVE_INFINITY
   /** When the peer last reported that it is still receiving or writing entries. */
   busyMs = Number.NEGATIVE_INFINITY
   /** When the peer last answered a heartbeat, which shows that datagrams pass in both directions. */
@@ -200,6 +203,7 @@ export class Progress {
     if (this.state !== 'replicate') {
       this.becomeProbe(this.matchIndex + 1)
       this.state = 'replicate'
+      this.snapshotBytes = 0
       this.#window = new CatchUpWindow()
       this.#reportsProcessed = false
     }

@@ -197,10 +197,12 @@ export class MemberRelay {
     onChange()
   }
 
-  /** The leader saves a round trip. */
+  /** The leader saves a round trip. A member with an older term may be a leader that has fallen silent. */
   #chooseTarget(): RelayLink | null {
     const own = this.#options.own()
-    const usable = this.#openLinks.filter(({ state }) => state && mayRelayTo(state, own))
+    const allowed = this.#openLinks.filter(({ state }) => state && mayRelayTo(state, own))
+    const term = Math.max(...allowed.map(({ state }) => state?.term ?? 0))
+    const usable = allowed.filter(({ state }) => state?.term === term)
     const present = usable.find((link) => link === this.#target)
     return usable.find(({ state }) => state?.isLeader) ?? present ?? usable[0] ?? null
   }

@@ -227,7 +227,9 @@ export async function writeFirstEntry(
   const state = shard && bootstrapState(clusterId, shard)
   // A shard that is added later inherits its settings, and only shard 0 chooses the lists.
   const asked = startOptions && !state?.moves ? bootstrapSettings(startOptions, wallMs) : {}
-  const given = isForming && spoken >= SINCE.cacheLeases ? withDefaultReads(asked) : asked
+  // Possible sessions are evictable in a cluster, so a lease would serve them.
+  const choosesReads = isForming && !startOptions?.persistsSessions && spoken >= SINCE.cacheLeases
+  const given = choosesReads ? withDefaultReads(asked) : asked
   const protocol = Math.max(
     state ? SINCE.shards : 0,
     isForming ? SINCE.peerLists : 0,

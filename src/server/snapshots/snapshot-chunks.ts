@@ -59,8 +59,8 @@ export interface SnapshotSenderOptions {
   readonly chunkBytes: number
   readonly send: (message: Unsigned<Snap>) => void
   readonly isUrgent: () => boolean
-  /** The peer has responded. */
-  readonly onProgress: (to: ServerId) => void
+  /** The peer has responded. @param bytes How much it has received; null for the whole snapshot. */
+  readonly onProgress: (to: ServerId, bytes: number | null) => void
   /** The transfer has ended. The Raft core determines whether the peer has caught up. */
   readonly onEnded: (to: ServerId) => void
   /** The file is unreadable or a peer found it corrupt, so it must be rewritten. */
@@ -129,7 +129,7 @@ export class SnapshotSender {
     const transfer = this.#transfers.get(from)
     if (!transfer?.file || transfer.id !== id) return
     transfer.lastReplyMs = this.#options.io.clock.monotonicMs()
-    this.#options.onProgress(from)
+    this.#options.onProgress(from, offset < transfer.size ? offset : null)
     if (state === 'damaged') {
       this.#options.onCorrupt()
       this.#end(transfer)

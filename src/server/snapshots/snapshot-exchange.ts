@@ -68,7 +68,7 @@ export class SnapshotExchange {
       chunkBytes: options.chunkBytes,
       send: (message) => send({ ...message, ...signed() }),
       isUrgent: options.isUrgent,
-      onProgress: (to) => raft.snapshotProgressed(to),
+      onProgress: (to, bytes) => raft.snapshotProgressed(to, bytes),
       onEnded: (to) => {
         raft.snapshotFailed(to)
         wake()

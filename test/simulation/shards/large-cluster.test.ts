@@ -8,7 +8,8 @@ import { Keys, reshard, sizesOf, untilFair } from '../harness/clusters/reshardin
 import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { Keyring } from '../harness/faults/keyring.ts'
 
-const IDLE_BYTES_PER_S_MAX = 20_000
+/** Heartbeats to four followers take about half of this. */
+const IDLE_BYTES_PER_S_MAX = 25_000
 const IDLE_S = 6
 
 /** Host names do not compress, and begin with one of three zones. */

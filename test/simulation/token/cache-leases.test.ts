@@ -1,8 +1,9 @@
 /** Under `reads cache-lease`, a member that hears from no other member answers cached hits, and nothing else. */
 import { describe, expect, test } from 'vitest'
 import type { Changed } from '../../../src/protocol/cluster/settings.ts'
-import { SETTINGS } from '../harness/clusters/small-cluster.ts'
-import type { Machine } from '../harness/clusters/token-machine.ts'
+import { startOptionsOf } from '../../../src/server/start.ts'
+import { SETTINGS, SmallCluster } from '../harness/clusters/small-cluster.ts'
+import { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
 import { ScriptedSite } from './scripted-site.ts'
 
@@ -122,6 +123,49 @@ test('a member whose clients use only kept keys delays no commit', async () => {
   follower.host.pause()
   await cluster.ask(set('session', 'new'), leader)
   expect(leader.replica?.raft.delayedCommitCount).toBe(0)
+})
+
+test.each([
+  [{ cacheMode: true }, 'cachedHits'],
+  [{ persistSessions: true }, 'none'],
+])('peers with %o found a cluster whose leases serve %s', async (flags, scope) => {
+  const { world, network } = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
+  const names = ['m1', 'm2', 'm3']
+  const machines = names.map((name) => {
+    const machine = new Machine(world, network, name, [], SETTINGS, () => {})
+    machine.startOptions = startOptionsOf({ keep: ['session'], ...flags })
+    machine.peerList = { names, key: 'key 1' }
+    machine.startAfter(0)
+    return machine
+  })
+  await world.runFor(12_000)
+  expect(machines.map(({ replica }) => replica?.raft.leaseScope)).toEqual([scope, scope, scope])
+})
+
+test('shards refuse cache-lease', async () => {
+  const cluster = await new SmallCluster(() => {}, {}, 1, 2, 6).ready(1_000)
+  const changed = cluster.leaderOf(0)?.replica?.admin.changeSetting('reads', 'cache-lease')
+  expect(changed).toMatchObject({ isRefused: true, why: expect.stringContaining('without shards') })
+})
+
+test('a member whose disk cannot hold the snapshot does not slow a failover', async () => {
+  const site = new ScriptedSite()
+  site.settings = { ...SETTINGS, timing: 'shipped', segmentBytes: 100_000 }
+  await site.grow(3)
+  const { cluster } = site
+  const leader = site.leader as Machine
+  for (let at = 0; at < 40; at++) await cluster.ask(set(`k${at % 20}`, 'x'.repeat(100_000)), leader)
+  await cluster.pass(3_000)
+  site.prepare = ({ host }) => {
+    host.disk.availableBytes = 1_000_000
+  }
+  site.join()
+  await cluster.pass(6_000)
+  const client = cluster.connect(site.followers[0] as Machine)
+  leader.host.pause()
+  client.send('get session\r\n')
+  await cluster.pass(300)
+  expect(client.replies).toContain('kept')
 })
 
 test('a chosen quorum is recorded, and reported as chosen', async () => {

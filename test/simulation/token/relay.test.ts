@@ -351,6 +351,14 @@ describe('a connection', () => {
   })
 })
 
+test('a loading member leaves a silent leader as soon as another member has a later term', async () => {
+  await grow(5)
+  await restartSlowly()
+  await site.cluster.pass(500)
+  site.leader?.host.pause()
+  expect(await say('get session\r\n', 400)).toBe(SESSION)
+})
+
 test('a machine that joins serves before it has received the data', async () => {
   await grow(3)
   for (let at = 0; at < 8; at++) await say(set(`page${at}`, 'p'.repeat(500_000)))

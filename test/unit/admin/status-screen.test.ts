@@ -90,6 +90,11 @@ load balancer: 10.0.0.9:5002
 `)
 })
 
+test('--verbose names the members that have backed off', () => {
+  const patient = new Map([...samples, ['00000002', sample(1_000, { failover_back_off: 42 })]])
+  expect(verbose({ samples: patient })).toMatch(/backed off: 00000002 for\s42 s\n/)
+})
+
 test('one server dead, one catching up, one removed; no metrics', () => {
   const members = [
     member(1),

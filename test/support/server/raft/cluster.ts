@@ -377,7 +377,7 @@ export class RaftCluster {
       config: log.configAt(index),
       timeMs: log.lastTimeMs,
     }
-    this.#act(from, (raft) => raft.snapshotProgressed(to))
+    this.#act(from, (raft) => raft.snapshotProgressed(to, null))
     this.#act(to, (raft) => {
       if (!raft.snapshotReceived(snapshot)) this.#say('no news')
     })

@@ -94,6 +94,16 @@ describe('a silent leader', () => {
   })
 })
 
+test('a late pre-vote does not make a voter campaign against its candidate', () => {
+  const cluster = settled(`1 2 3 4 5 ${QUICK}`)
+  cluster.run('propose 1 x', 'deliver 1->2', 'deliver 1->3', 'deliver 1->4', 'cut 1')
+  cluster.run('sleep 3 180', 'sleep 4 180', 'tick 2 200', 'deliver 2->3', 'deliver 2->4')
+  cluster.run('deliver 3->2', 'deliver 4->2', 'drop 2->5', 'deliver 2->3')
+  expect(cluster.raft(2).role).toBe('candidate')
+  cluster.run('tick 5 230', 'deliver 5->3')
+  expect(cluster.raft(3).role).toBe('follower')
+})
+
 describe('the back-off', () => {
   test('follows a false suspicion without an election, and lasts for a minute', () => {
     const cluster = settled(QUORUM)
@@ -181,6 +191,8 @@ describe('during a snapshot transfer', () => {
     cluster.run('cut 4', 'propose 1 x', 'deliver', 'compact 1 3', 'heal', 'lost 1 4')
     cluster.pass(150)
     expect(cluster.raft(1).progressOf('4')?.state).toBe('snapshot')
+    cluster.raft(1).snapshotProgressed('4', 1_000)
+    cluster.pass(100)
     return cluster
   }
 
@@ -190,9 +202,12 @@ describe('during a snapshot transfer', () => {
     expect(electionMs(cluster)).toBeGreaterThan(PATIENT_MS - 50)
   })
 
-  test('they are quick again if the receiver makes no progress', () => {
+  test('they are quick again if the receiver keeps starting again', () => {
     const cluster = sendingSnapshot()
-    cluster.pass(1_100)
+    for (let round = 0; round < 11; round++) {
+      cluster.raft(1).snapshotProgressed('4', round % 2 === 0 ? 0 : 1_000)
+      cluster.pass(100)
+    }
     cluster.run('cut 1')
     expect(electionMs(cluster)).toBeLessThanOrEqual(QUICK_MS)
   })
