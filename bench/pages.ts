@@ -13,13 +13,15 @@ import { placeOf } from '../test/support/other-build.ts'
 import { makeDirectory } from '../test/support/processes.ts'
 import { slowSyncEnvironment } from './cache/slow-sync.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
+import { parseSomeOf, parseTime } from './flags.ts'
 import { say } from './measure.ts'
+import { isInNewNamespace, rerunInNewNamespace } from './namespace.ts'
 import { drawPages } from './pages/chart.ts'
 import { measureRoundTripMs, measureSyncMs } from './pages/probes.ts'
 import { createRows } from './pages/rows.ts'
 import { type StoreOptions, SYSTEMS, startStores } from './pages/stores.ts'
 import { checkLeases, describeRow, mediansOf, runRound, type Turn, warmUp } from './pages/turns.ts'
-import { isInNewNamespace, rerunInNewNamespace, startWire } from './pages/wire.ts'
+import { canCreateWire, startWire } from './pages/wire.ts'
 import { median } from './results.ts'
 import { runCommand } from './run-command.ts'
 import { findProgram } from './systems/programs.ts'
@@ -44,7 +46,7 @@ const flags = new Command('bench pages')
   .option('--rounds <count>', 'measurements of each page', parseCount, 20)
   .option('--warm-up <seconds>', 'duration of the unmeasured pages', parseTime, 35)
   .option('--pages <regex>', 'run only the matching pages', '.')
-  .option('--systems <list>', 'the systems beside memcached', parseSystems, SYSTEMS)
+  .option('--systems <list>', 'the systems beside memcached', parseSomeOf(SYSTEMS), SYSTEMS)
   .option('--members <count>', 'size of each cluster', parseMembers, 3)
   .option('--against-build <dir>', 'add a cluster of another build, with `reads lease`')
   .option('--svg <file>', 'write a chart of the first table to this file')
@@ -55,8 +57,13 @@ endOnSignals()
 await runCommand('bench pages', async () => {
   const missing = ['memcached', 'python3', 'ruby', 'php'].find((name) => !findProgram(name))
   if (missing) throw new Error(`${missing} is not installed: run test/install-peers.sh`)
-  if (isInNewNamespace()) await comparePages().finally(endAll)
-  else await rerunInNewNamespace()
+  if (isInNewNamespace()) return comparePages().finally(endAll)
+  if (!canCreateWire()) {
+    throw new Error(
+      'cannot delay packets: run as root on Linux, with cc, ip, sysctl and /dev/net/tun',
+    )
+  }
+  await rerunInNewNamespace()
 })
 
 async function comparePages(): Promise<void> {
@@ -98,23 +105,10 @@ async function comparePages(): Promise<void> {
   await writeFile(flags.svg, drawPages(names, times))
 }
 
-function parseSystems(list: string): StoreOptions['systems'] {
-  return list.split(',').map((name) => {
-    const system = SYSTEMS.find((known) => known === name)
-    if (system) return system
-    throw new InvalidArgumentError(`Expected some of ${SYSTEMS.join()}.`)
-  })
-}
-
 function parseMembers(text: string): number {
   const count = parseCount(text)
   if (count >= 3) return count
   throw new InvalidArgumentError('Expected at least 3.')
-}
-
-function parseTime(text: string): number {
-  if (/^\d+(\.\d+)?$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('Expected a number such as 0.2.')
 }
 
 function parseTimes(list: string): number[] {

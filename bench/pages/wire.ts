@@ -3,13 +3,12 @@
  * That changes the routing rules, so the benchmark runs in a network namespace of its own.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
-import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { kill } from '../../test/support/processes.ts'
 import { ROOT } from '../../test/support/root.ts'
 import { atEnd } from '../ending.ts'
+import { isInNewNamespace } from '../namespace.ts'
 
 export const REMOTE_HOST = '127.9.0.1'
 
@@ -35,25 +34,6 @@ export interface Wire {
 
 export function canCreateWire(): boolean {
   return spawnSync('unshare', ['--net', 'sh', '-c', `hash cc sysctl && ${ADD_DEVICE}`]).status === 0
-}
-
-/** In a new network namespace, not even the loopback interface is up. */
-export function isInNewNamespace(): boolean {
-  return Object.keys(networkInterfaces()).length === 0
-}
-
-/** Runs this program again in a new network namespace, and adopts the exit status. */
-export async function rerunInNewNamespace(): Promise<void> {
-  if (!canCreateWire()) {
-    throw new Error(
-      'cannot delay packets: run as root on Linux, with cc, ip, sysctl and /dev/net/tun',
-    )
-  }
-  const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]
-  const child = spawn('unshare', ['--net', ...command], { stdio: 'inherit' })
-  atEnd(() => kill(child, 'SIGTERM'))
-  const [status] = await once(child, 'exit')
-  process.exitCode = status ?? 1
 }
 
 /** The wire starts without a delay. @param directory Receives the compiled program. */

@@ -17,7 +17,7 @@ const HOST = '127.0.0.1'
 /** @param place How to run another build's proxy. */
 export async function startProxy(
   name: FrontName,
-  { servers = [] }: StartOptions,
+  { servers = [] }: Pick<StartOptions, 'servers'>,
   place?: Place | null,
 ): Promise<System> {
   const port = await freePorts(1)

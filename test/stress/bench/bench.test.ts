@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import type { Endpoint } from '../../../bench/load/job.ts'
+import { canCreateNamespaces } from '../../../bench/namespace.ts'
 import { canCreateWire } from '../../../bench/pages/wire.ts'
 import type { RowResult } from '../../../bench/results.ts'
 import { ask, findProgram } from '../../../bench/systems/programs.ts'
@@ -44,7 +45,7 @@ beforeAll(() => {
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 function bench(
-  program: 'main' | 'pages' | 'pair' | 'profile' | 'restarts' | 'shards',
+  program: 'failover' | 'main' | 'pages' | 'pair' | 'profile' | 'restarts' | 'shards',
   ...args: string[]
 ) {
   const path = join(ROOT, 'dist-test', 'bench', `${program}.js`)
@@ -193,6 +194,20 @@ longDescribe('the tables of the manual', () => {
       expect(readdirSync(temporary)).toEqual([])
     },
     180_000,
+  )
+
+  test.skipIf(!canCreateNamespaces())(
+    'a leader is killed and cut off',
+    async () => {
+      const args = ['--systems', 'default', '--faults', 'kill,cut', '--trials', '1']
+      const { stdout } = await bench('failover', ...args)
+      // Each fault begins at least one term.
+      const row = /^\| default \| (kill|cut) \| \d+ \| \d+ \| \d+ \| [1-9]\d* \| \d \|$/gm
+      expect(stdout.match(row)).toHaveLength(2)
+      expect(stdout).toMatch(/^None of [1-9]\d* acknowledged kept keys was lost/m)
+      expect(readdirSync(temporary)).toEqual([])
+    },
+    120_000,
   )
 
   test.skipIf(missing.includes('redis'))(
