@@ -303,7 +303,10 @@ describe('a loading member', () => {
     member.stopCleanly(60_000)
     await site.cluster.pass(200)
     stallTunnels(false)
-    await site.cluster.pass(1_000)
+    await site.cluster.pass(500)
+    // If the last reply was still in the send buffer, the server waits for the client to close.
+    connection.close()
+    await site.cluster.pass(500)
     expect([connection.replies, member.host.isUp]).toEqual([`STORED\r\n${SESSION}`, false])
   })
 })

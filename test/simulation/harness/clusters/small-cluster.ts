@@ -41,6 +41,7 @@ export interface ClientConnection {
   readonly send: (requests: string | Buffer) => void
   /** Everything received so far. */
   replies: string
+  close(): void
 }
 
 /** A load balancer that bootstraps shards with a replication factor of 1. */
@@ -168,7 +169,8 @@ export class SmallCluster {
         onClose: () => {},
       },
     )
-    return Object.assign(talk, { send: (requests: string | Buffer) => void stream.write(requests) })
+    const send = (requests: string | Buffer): void => void stream.write(requests)
+    return Object.assign(talk, { send, close: () => stream.destroy() })
   }
 
   /**
