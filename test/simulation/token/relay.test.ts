@@ -303,7 +303,10 @@ describe('a loading member', () => {
     member.stopCleanly(60_000)
     await site.cluster.pass(200)
     stallTunnels(false)
-    await site.cluster.pass(1_000)
+    await site.cluster.pass(500)
+    // If the last reply was still in the send buffer, the server waits for the client to close.
+    connection.close()
+    await site.cluster.pass(500)
     expect([connection.replies, member.host.isUp]).toEqual([`STORED\r\n${SESSION}`, false])
   })
 })
@@ -349,6 +352,14 @@ describe('a connection', () => {
     expect(writer.replies).toMatch(/^SERVER_ERROR outcome unknown.*\r\n$/)
     expect(await say('get a\r\n')).toBe('END\r\n')
   })
+})
+
+test('a loading member leaves a silent leader as soon as another member has a later term', async () => {
+  await grow(5)
+  await restartSlowly()
+  await site.cluster.pass(500)
+  site.leader?.host.pause()
+  expect(await say('get session\r\n', 400)).toBe(SESSION)
 })
 
 test('a machine that joins serves before it has received the data', async () => {
