@@ -156,9 +156,10 @@ export class Server {
     })
     const backups = new Backups({
       barrier: (done) => gateway.barrier(readerOf(done)),
-      openSnapshot: async () => {
+      openSnapshot: async (omitsCache) => {
         if (!gateway.replica) throw new Error('this server is stopping')
-        return gateway.replica.keystore.openBackup()
+        const { keystore } = gateway.replica
+        return omitsCache ? keystore.openKeptBackup() : keystore.openBackup()
       },
     })
     const { admin, reports, users, audit } = this

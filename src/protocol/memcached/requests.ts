@@ -137,8 +137,11 @@ export type Request =
   | { readonly kind: 'reshard'; readonly wanted: string; readonly plan: string | undefined }
   /** The result of a backup (backup-record.ts). */
   | { readonly kind: 'recordBackup'; readonly words: readonly string[] }
-  /** `backup export` differs only in the audit trail. Older servers ignore the second word. */
-  | { readonly kind: 'backup'; readonly isExport: boolean }
+  /**
+   * `backup export` differs only in the audit trail, and `backup kept` omits the cache. Older servers
+   * ignore the second word.
+   */
+  | { readonly kind: 'backup'; readonly isExport: boolean; readonly omitsCache: boolean }
   /** `config get cluster` (discovery.ts). */
   | { readonly kind: 'discovery'; readonly packet?: Packet }
   /** Reply to the preceding requests, then close the connection. */
@@ -253,7 +256,7 @@ export function parseLine(words: readonly string[]): Request | null {
     case 'record-backup':
       return { kind: 'recordBackup', words: words.slice(1) }
     case 'backup':
-      return { kind: 'backup', isExport: words[1] === 'export' }
+      return { kind: 'backup', isExport: words[1] === 'export', omitsCache: words[1] === 'kept' }
     case 'quit':
       return { kind: 'quit' }
     case 'config':

@@ -534,11 +534,11 @@ export class Connection extends ClientSocket implements Context {
     }
   }
 
-  #sendBackup(request: Request): void {
+  #sendBackup(request: Extract<Request, { readonly kind: 'backup' }>): void {
     this.#backup = new BackupReply(this.stream, this.timers)
     const audit = this.services.audit.begin(this.#actor, actionOf(request))
     void this.#backup
-      .send(() => this.services.backups.open())
+      .send(() => this.services.backups.open(request.omitsCache))
       .then((outcome) => {
         audit(outcome)
         this.#backup = null

@@ -1,12 +1,13 @@
 /**
  * Streams the server's snapshot to a client as an online backup.
  *
- *     backup\r\n   ->
- *                  <-   BACKUP <bytes>\r\n, the file, \r\nEND\r\n
+ *     backup [kept]\r\n   ->
+ *                         <-   BACKUP <bytes>\r\n, the file, \r\nEND\r\n
  *
  * The file is consistent at one log index and contains every write that any server acknowledged
  * before the request: a read barrier comes first, then a new snapshot is written unless the latest
  * is recent enough. The file stays open, so a newer snapshot that replaces it has no effect.
+ * With `kept`, a store in cache mode sends a file without its cache instead (kept-backup.ts).
  *
  * A backup holds one chunk in memory and reads the next only after sending it, so a slow client
  * delays no other client. A backup that does not end with `END` is incomplete.
@@ -30,7 +31,7 @@ export interface BackupSource {
   /** Calls back once local reads are linearizable, or with the reason for the failure. */
   barrier(done: (failure: string | null) => void): void
   /** Opens a snapshot that contains everything applied so far. */
-  openSnapshot(): Promise<Backup>
+  openSnapshot(omitsCache: boolean): Promise<Backup>
 }
 
 /** Opens backups and limits their concurrency. */
@@ -43,22 +44,22 @@ export class Backups {
   }
 
   /** @throws Error with a one-line reason. */
-  async open(): Promise<Backup> {
+  async open(omitsCache = false): Promise<Backup> {
     if (this.#count >= BACKUPS_MAX) throw new Error(`busy: ${this.#count} backups are under way`)
     this.#count++
     try {
-      return await this.#open()
+      return await this.#open(omitsCache)
     } catch (error) {
       this.#count--
       throw error
     }
   }
 
-  async #open(): Promise<Backup> {
+  async #open(omitsCache: boolean): Promise<Backup> {
     await new Promise<void>((resolve, reject) => {
       this.#source.barrier((failure) => (failure === null ? resolve() : reject(new Error(failure))))
     })
-    const snapshot = await this.#source.openSnapshot()
+    const snapshot = await this.#source.openSnapshot(omitsCache)
     const close = () => {
       this.#count--
       return snapshot.close()

@@ -8,6 +8,8 @@
  * Items that are replaced before the file has them stay in memory. If writes outrun the file, the log
  * pauses until the file has caught up, which slows the writes down as a slow disk would.
  *
+ * Only one view of the items can be open, so files and the scans of kept-backup.ts take turns.
+ *
  * A stop waits only for a file that shortens the restart (restart-cost.ts), or that the data needs.
  */
 
@@ -31,12 +33,15 @@ import type { DiskWatch } from '../limits/disk-watch.ts'
 import type { LogStore } from '../log/log-store.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Raft } from '../raft/raft.ts'
+import { backupFilterOf, keptBackup } from './kept-backup.ts'
 import { type Backup, memoryBackup } from './memory-backup.ts'
 import { removeBlockSums } from './only-copy.ts'
 import { stopWaitMs } from './restart-cost.ts'
 import { KEYSTORE, type Restored } from './restore.ts'
 
 const LOW_DISK_SPACE = 'this server is running out of disk space'
+const NO_ROOM_FOR_BACKUP =
+  'this server has no disk space for a temporary copy of the kept keys: free some, or add --with-cache'
 
 /**
  * The minimum log growth between files is one segment per KiB of the average item, within these
@@ -99,7 +104,11 @@ export class KeystoreFiles {
   skipsLastFile = false
   /** How many repairs wait for the file in flight. */
   #repairCount = 0
+  /** The file that is being written, or the scan for a backup. */
   #inFlight: Promise<void> | null = null
+  #isScanning = false
+  /** How many backups wait for their turn to scan. */
+  #waitingScanCount = 0
   /** The view that is being written, and the size of its items. */
   #open: { readonly view: ItemsView; readonly itemBytes: number } | null = null
   /** Whether the log retains entries only for other servers. */
@@ -215,7 +224,7 @@ export class KeystoreFiles {
       .finally(() => {
         this.#inFlight = null
         // If disk space is low, the next file may already be due.
-        if (this.#count > before) this.beginIfDue()
+        if (this.#count > before && this.#waitingScanCount === 0) this.beginIfDue()
       })
   }
 
@@ -338,6 +347,57 @@ export class KeystoreFiles {
     }
   }
 
+  /** Like `openBackup`, but leaves out the cache if the store has one, and its disk works. */
+  async openKeptBackup(): Promise<Backup> {
+    if (!backupFilterOf(this.#options.machine())) return this.openBackup()
+    this.#waitingScanCount++
+    while (this.#inFlight) await this.#inFlight
+    this.#waitingScanCount--
+    const scan = this.#scan()
+    const onEnd = (): void => {
+      this.#inFlight = null
+      this.#isScanning = false
+      this.beginIfDue()
+    }
+    this.#isScanning = true
+    this.#inFlight = scan.then(onEnd, onEnd)
+    try {
+      return (await scan) ?? (await this.openBackup())
+    } catch (error) {
+      if (this.#abandoned.signal.aborted) return this.#backupFromMemory()
+      throw error
+    }
+  }
+
+  /** @returns null if the settings have changed, so that the store is backed up whole. */
+  async #scan(): Promise<Backup | null> {
+    const { io, directory, disk, whyNot } = this.#options
+    const assertWanted = (): void => {
+      this.#abandoned.signal.throwIfAborted()
+      const why = whyNot()
+      if (why !== null) throw new Error(why)
+    }
+    // The file outlives the scan, so it must leave the space that is reserved for a snapshot.
+    const claimSpace = (bytes: number): void => {
+      if (disk.reserveBytes > 0 && disk.freeBytes - bytes < disk.keptBytes)
+        throw new Error(NO_ROOM_FOR_BACKUP)
+      disk.wrote(bytes)
+    }
+    await this.#awaitReclaimed()
+    assertWanted()
+    const machine = this.#options.machine()
+    const filter = backupFilterOf(machine)
+    if (!filter) return null
+    const header = this.#headerOf(machine)
+    const path = `${directory}/backup.tmp`
+    const items = this.#openView(machine)
+    try {
+      return await keptBackup({ io, path, header, items, filter, assertWanted, claimSpace })
+    } finally {
+      this.#closeView()
+    }
+  }
+
   async #backupFromMemory(): Promise<Backup> {
     await this.#inFlight
     if (this.#isBackingUp) throw new Error('busy: another backup is in progress')
@@ -373,6 +433,7 @@ export class KeystoreFiles {
     this.#repairCount++
     await store.endSegment() // keep later entries out of the corrupt segment
     await this.#inFlight // a file in flight may not cover the corrupt entries
+    while (this.#isScanning) await this.#inFlight
     const before = this.#count
     this.begin()
     await this.#inFlight
@@ -466,6 +527,19 @@ export class KeystoreFiles {
     while (machine().items.reclaim()) await new Promise<void>((resolve) => io.timers.soon(resolve))
   }
 
+  #openView({ items }: StateMachine): ItemsView {
+    const view = items.view()
+    view.onProgress = () => this.paceLog()
+    this.#open = { view, itemBytes: items.bytes }
+    return view
+  }
+
+  #closeView(): void {
+    const view = this.#open?.view
+    this.#open = null
+    view?.close()
+  }
+
   async #writeTo(to: ReplacingDisk, signal: AbortSignal): Promise<void> {
     const { io, directory, disk, store } = this.#options
     const { segmentBytes, isStopped } = this.#options
@@ -480,17 +554,11 @@ export class KeystoreFiles {
     const machine = this.#options.machine()
     const header = this.#headerOf(machine)
     const sessions = machine.sessions.encoded()
-    const view = machine.items.view()
-    view.onProgress = () => this.paceLog()
-    this.#open = { view, itemBytes: machine.items.bytes }
+    const view = this.#openView(machine)
     this.#coveredBytes = this.grownBytes
     this.grownBytes = 0
     this.#share = drawShare(io)
-    const closeView = (): void => {
-      if (!this.#open) return
-      this.#open = null
-      view.close()
-    }
+    const closeView = (): void => this.#closeView()
     const rename: ReplacingDisk['rename'] = async (...paths) => {
       closeView()
       await this.#awaitLog(header.index)
