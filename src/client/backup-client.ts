@@ -26,8 +26,16 @@ const PROBE_INTERVAL_MS = 2_000
 const LINE_BYTES_MAX = 1_024
 const END = Buffer.from('\r\nEND\r\n')
 
-/** What the server's audit trail calls the transfer. */
-export type Purpose = 'backup' | 'export'
+/** Older servers ignore the second word, and send all items. */
+const REQUESTS = {
+  backup: 'backup\r\n',
+  /** The same items, under another name in the server's audit trail. */
+  export: 'backup export\r\n',
+  /** In cache mode, only the kept items and the possible sessions. */
+  kept: 'backup kept\r\n',
+} as const
+
+export type Purpose = keyof typeof REQUESTS
 
 export interface BackupSink {
   /** Called first, with the length of the file. */
@@ -129,7 +137,7 @@ export function fetchBackup(
     }
 
     const options = {
-      request: purpose === 'export' ? 'backup export\r\n' : 'backup\r\n',
+      request: REQUESTS[purpose],
       terminator: /\r\n/,
       replyBytesMax: LINE_BYTES_MAX,
       onConnected() {

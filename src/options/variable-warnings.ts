@@ -18,7 +18,9 @@ const SERVICE_LINK =
   /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$/
 const SERVICE_URL = /^(tcp|udp|sctp):\/\//
 
-const BACKUP_VARIABLES = ['--backup-every', '--backup-keep', '--backup-to'].map(variableOfFlag)
+const BACKUP_VARIABLES = ['every', 'keep', 'to', 'with-cache'].map((name) =>
+  variableOfFlag(`--backup-${name}`),
+)
 /** The other variables of the commands that end by themselves. A test compares this with their flags. */
 const OF_SHORT_COMMANDS =
   /^RAFTCACHED_(ADDRESS|CANCEL|CAS|DELAY|EXPIRES|FLAGS|FOLLOW|FULL|JSON|LOCAL|LOST|NO_POSSIBLE_SESSIONS|PREFIX|RAW|RESTORE_PREFIX|TIMEOUT|WAIT|WATCH)$/

@@ -7,13 +7,14 @@ import { explain } from '../../../src/admin/explain.ts'
 import { describeSpan } from '../../../src/admin/format.ts'
 import { recordBackup } from '../../../src/admin/record-backup.ts'
 import { addressText } from '../../../src/io/io.ts'
+import { variableOfFlag } from '../../../src/options/table.ts'
 import { parseCount } from '../../../src/options/values.ts'
 import { printableMessage } from '../../../src/protocol/printable.ts'
 import { counted } from '../../../src/protocol/words.ts'
 import { SettingError } from '../../../src/server/setting-error.ts'
 import { BackupDirectory } from '../../../src/transfer/backup/directory.ts'
 import { runSchedule } from '../../../src/transfer/backup/schedule.ts'
-import type { SavedBackup } from '../../../src/transfer/backup/take.ts'
+import type { BackupOptions, SavedBackup } from '../../../src/transfer/backup/take.ts'
 import { takeBackupWithProgress } from '../../lib/backup.ts'
 import { copyToOutput } from '../../lib/backup-pipe.ts'
 import {
@@ -43,17 +44,19 @@ interface BackupFlags extends ClusterFlags {
   readonly to?: string
   readonly every?: number
   readonly keep?: number
+  readonly withCache?: boolean
 }
 
 export function register(program: Command): void {
   const option = (flags: string, help: string): Option =>
-    new Option(flags, help).env(`RAFTCACHED_BACKUP_${/\w+/.exec(flags)?.[0].toUpperCase()}`)
+    new Option(flags, help).env(variableOfFlag(`--backup-${/\w[\w-]*/.exec(flags)?.[0]}`))
   addClusterFlags(
     addServiceOptions(program.command('backup [file]'), 'backup'),
     'take the backup from this server',
   )
     .description('write a snapshot of the durable items of a running cluster to a file')
     .option('--force', 'overwrite an existing file, or write to a named pipe or a device')
+    .addOption(option('--with-cache', 'in cache mode: include the cached items too'))
     .addOption(option('--to <dir>', 'write a file named after the cluster and the time here'))
     .addOption(
       option(
@@ -69,8 +72,9 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
-The backup contains every write of a kept key that was acknowledged before it began. Cached keys
-may be missing, and a volatile cache is never included. The cluster stays available.
+The backup contains every write of a kept key that was acknowledged before it began. In cache
+mode, it has only the kept keys and the possible sessions, unless the store keeps nothing or you add
+--with-cache. A volatile cache is never included. The cluster stays available.
 The backup is read from a follower if possible, and verified before the file gets its final name.
 With - as the file, it is verified in $TMPDIR and then written to standard output; likewise for a
 named pipe or a device.
@@ -97,8 +101,8 @@ Examples:
       if (path !== undefined) {
         const destination = outputDestination(path)
         await checkTarget(cluster.io.disk, destination, flags.force === true)
-        if (isStream(destination)) return backUpToStream(cluster, destination)
-        return backUpToFile(cluster, destination.path)
+        if (isStream(destination)) return backUpToStream(cluster, destination, flags)
+        return backUpToFile(cluster, destination.path, flags)
       }
       if (!flags.to) throw new Error('name a file, - for standard output, or --to DIR')
       if (flags.every === undefined) return backUpToDirectory(cluster, flags.to, flags)
@@ -132,9 +136,17 @@ async function connect(flags: BackupFlags): Promise<ClusterAccess> {
   return withRegularFiles(await clusterOf(io, flags))
 }
 
-async function backUpToFile(cluster: ClusterAccess, path: string): Promise<void> {
+function contentsOf({ withCache }: BackupFlags): BackupOptions {
+  return { purpose: withCache ? 'backup' : 'kept' }
+}
+
+async function backUpToFile(
+  cluster: ClusterAccess,
+  path: string,
+  flags: BackupFlags,
+): Promise<void> {
   const startMs = io.clock.monotonicMs()
-  process.stdout.write(describe(await takeBackupWithProgress(cluster, path)))
+  process.stdout.write(describe(await takeBackupWithProgress(cluster, path, contentsOf(flags))))
   await record(cluster, startMs)
 }
 
@@ -142,6 +154,7 @@ async function backUpToFile(cluster: ClusterAccess, path: string): Promise<void>
 async function backUpToStream(
   cluster: ClusterAccess,
   destination: OutputDestination,
+  flags: BackupFlags,
 ): Promise<void> {
   const { backup, startMs } = await withOutputStream(destination, (output) => {
     if (output.isTerminal) {
@@ -150,7 +163,7 @@ async function backUpToStream(
     return withTemporaryDirectory('backup', async (directory) => {
       const path = join(directory, 'backup')
       const startMs = io.clock.monotonicMs()
-      const backup = await takeBackupWithProgress(cluster, path)
+      const backup = await takeBackupWithProgress(cluster, path, contentsOf(flags))
       await copyToOutput(path, output)
       return { backup, startMs }
     })
@@ -163,12 +176,15 @@ async function backUpToStream(
 async function backUpToDirectory(
   cluster: ClusterAccess,
   to: string,
-  { every: everyMs = 0, keep = Number.POSITIVE_INFINITY }: BackupFlags,
+  flags: BackupFlags,
   take = takeBackupWithProgress,
 ): Promise<void> {
+  const { every: everyMs = 0, keep = Number.POSITIVE_INFINITY } = flags
   const startMs = io.clock.monotonicMs()
   const directory = await BackupDirectory.open(cluster, to).catch(recordFailure)
-  const { path, backup, deleted } = await directory.add(keep, take).catch(recordFailure)
+  const { path, backup, deleted } = await directory
+    .add(keep, (access, file) => take(access, file, contentsOf(flags)))
+    .catch(recordFailure)
   const lines = [`${path}: ${sizeOf(backup)}`, ...deleted.map((each) => `${each}: deleted`)]
   for (const line of lines) process.stdout.write(`${printableMessage(line)}\n`)
   await record(cluster, startMs, everyMs)
@@ -185,9 +201,9 @@ function backUpOnSchedule(to: string, everyMs: number, command: Command): Promis
   let isTaking = false
   let hasSucceeded = false
   onStopSignal(() => isTaking || exit(0))
-  const take: typeof takeBackupWithProgress = (cluster, path) => {
+  const take: typeof takeBackupWithProgress = (cluster, path, options) => {
     isTaking = true
-    return takeBackupWithProgress(cluster, path).finally(() => {
+    return takeBackupWithProgress(cluster, path, options).finally(() => {
       isTaking = false
     })
   }

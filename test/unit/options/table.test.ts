@@ -61,6 +61,7 @@ test.each([
   'TIMEOUT=9',
   'JSON=1',
   'BACKUP_KEEP=3',
+  'BACKUP_WITH_CACHE=1',
   'HISTORY=a',
   'HEALTH_FILE=a',
   'PORT=tcp://10.0.0.1:11211',
