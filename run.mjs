@@ -55,6 +55,7 @@ const SCRIPTS = {
     pages: compiled('whole pages of Django, Rails and PHP across a network', 'bench/pages'),
     restarts: compiled('the outage when a full server restarts', 'bench/restarts'),
     member: compiled('the wait at a member that loads or catches up', 'bench/member'),
+    growth: compiled('the costs of a cache of gigabytes', 'bench/growth'),
     failover: compiled('the wait at the other members when the leader fails', 'bench/failover'),
     service: compiled('the wait of open connections during systemctl restart', 'bench/service'),
     shards: compiled('throughput and keys per server with 1, 3 and 5 copies', 'bench/shards'),

@@ -41,7 +41,7 @@ import { KEYSTORE, type Restored } from './restore.ts'
 
 const LOW_DISK_SPACE = 'this server is running out of disk space'
 const NO_ROOM_FOR_BACKUP =
-  'this server has no disk space for a temporary copy of the kept keys: free some, or add --with-cache'
+  'this server has no disk space for a temporary copy of the kept keys: free some, or run raftcached backup --with-cache'
 
 /**
  * The minimum log growth between files is one segment per KiB of the average item, within these

@@ -45,7 +45,7 @@ beforeAll(() => {
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 function bench(
-  program: 'failover' | 'main' | 'pages' | 'pair' | 'profile' | 'restarts' | 'shards',
+  program: 'failover' | 'growth' | 'main' | 'pages' | 'pair' | 'profile' | 'restarts' | 'shards',
   ...args: string[]
 ) {
   const path = join(ROOT, 'dist-test', 'bench', `${program}.js`)
@@ -208,6 +208,17 @@ longDescribe('the tables of the manual', () => {
       expect(readdirSync(temporary)).toEqual([])
     },
     120_000,
+  )
+
+  test.skipIf(missing.includes('memcached'))(
+    'full caches of two sizes are measured',
+    async () => {
+      const { stdout } = await bench('growth', '--single', '20', '--member', '20', '--seconds', '1')
+      expect(stdout).toMatch(/^\| Flush, ms (\| [\d.,]+ ){6}\|$/m)
+      expect(stdout).toMatch(/^\| All members start, s (\| +){4}(\| [\d.,]+ ){2}\|$/m)
+      expect(readdirSync(temporary)).toEqual([])
+    },
+    180_000,
   )
 
   test.skipIf(missing.includes('redis'))(
