@@ -20,6 +20,7 @@ import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
 import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
+import type { Peer } from '../transfer/memcached/peer.ts'
 import type {
   ChosenLists,
   GroupVerdict,
@@ -29,6 +30,7 @@ import { describeKeys, recommend } from '../transfer/memcached/recommendation.ts
 import { softwareIn } from '../transfer/memcached/session-scan.ts'
 import { type MemcachedSurvey, survey } from '../transfer/memcached/survey.ts'
 import { surveyReport } from '../transfer/memcached/survey-report.ts'
+import { watchedShare } from '../transfer/memcached/write-watch.ts'
 import { dataFiles } from './data.ts'
 import type { RunningMemcached } from './memcached.ts'
 import { assertReplaceable, examineMemcached } from './memcached.ts'
@@ -53,6 +55,8 @@ Sessions are kept, so a flush no longer removes them. A restart removes cache. I
 const VERDICTS: readonly [GroupVerdict, ...GroupVerdict[]] = ['unsure', 'sessions', 'cache']
 /** The last question covers all smaller groups. */
 const QUESTIONS_MAX = 10
+/** A shorter window of lost writes is not announced. */
+const SHORT_WINDOW_MS = 1_000
 
 export interface TakeoverRequest extends TypedLists {
   readonly replace?: boolean
@@ -124,7 +128,28 @@ export async function planTakeover(
       `with the prefixes in ${ENVIRONMENT_FILE}, sessions would be lost: correct them, or choose the keys with --keep`,
     )
   }
+  const copied = recommendation.rows.filter(({ fate }) => fate !== 'cache')
+  const copiedCount = copied.reduce((sum, { items }) => sum + items, 0)
+  const window = await describeWindow(memcached, found, copiedCount)
+  if (window) say(window)
   return { peer: memcached, listeners, config, recommendation }
+}
+
+/** Which writes the switch can lose; null if even a listing is short. */
+export async function describeWindow(
+  memcached: Peer,
+  { items, listingMs = 0 }: Pick<MemcachedSurvey, 'items' | 'listingMs'>,
+  copiedCount: number,
+): Promise<string | null> {
+  if (listingMs <= SHORT_WINDOW_MS) return null
+  const share = watchedShare(copiedCount, items)
+  const watch = share < 1 ? await memcached.watchWrites(() => false) : null
+  watch?.close()
+  const upTo = (ms: number): string => `up to about ${Math.ceil(ms / 1_000)} s`
+  const lost = 'The switch can lose the last writes, of'
+  return watch
+    ? `${lost} ${upTo(share * listingMs)}, or of ${upTo(listingMs)} if memcached is too busy to report them.`
+    : `${lost} ${upTo(listingMs)}, which is how long memcached takes to list its keys.`
 }
 
 /** Shows the keys, and asks about possible sessions: one program's cache looks like another's sessions. */

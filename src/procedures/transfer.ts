@@ -10,6 +10,7 @@ import type { Peer } from '../transfer/memcached/peer.ts'
 import type { Selection } from '../transfer/memcached/selection.ts'
 import { selectSurviving } from '../transfer/memcached/selection.ts'
 import { CopyState } from '../transfer/memcached/state.ts'
+import type { WriteWatch } from '../transfer/memcached/write-watch.ts'
 import { WORK_DIRECTORY } from './names.ts'
 import type { Operator, ProcedureRun } from './run.ts'
 import { makeWorkDirectory } from './temporaries.ts'
@@ -103,15 +104,21 @@ export class Transfer {
 
   /** Makes passes until they get no shorter. @returns when the last began, in Unix milliseconds. */
   async converge(): Promise<number> {
-    let lastPassMs = 0
-    let previousMs = Number.POSITIVE_INFINITY
-    for (let left = LAST_PASSES_MAX; left > 0; left--) {
-      lastPassMs = await this.#pass(true)
-      const durationMs = this.#io.clock.wallMs() - lastPassMs
-      if (durationMs > PASS_GAIN * previousMs) break
-      previousMs = durationMs
+    const watch = await this.#copy.watchSource()
+    try {
+      let previous = { durationMs: Number.POSITIVE_INFINITY, hasListedAll: true }
+      for (let count = 1; ; count++) {
+        const { startMs, hasListedAll } = await this.#pass(true, watch)
+        const durationMs = this.#io.clock.wallMs() - startMs
+        // After a burst that the watch could not follow, the next pass may be short again.
+        const isSetback = hasListedAll && !previous.hasListedAll
+        const isSettled = durationMs > PASS_GAIN * previous.durationMs && !isSetback
+        if (isSettled || count === LAST_PASSES_MAX) return startMs
+        previous = { durationMs, hasListedAll }
+      }
+    } finally {
+      watch?.close()
     }
-    return lastPassMs
   }
 
   /**
@@ -128,12 +135,14 @@ export class Transfer {
     return `${neededMib === null ? 'raise -m' : `set -m ${neededMib}`} in /etc/memcached.conf, and run the command again`
   }
 
-  /** @returns when the pass began. */
-  async #pass(isUrgent = false): Promise<number> {
-    const { result, startMs } = await this.#copy.pass(isUrgent)
-    const { refusal, refusedCount, listedCount } = result
+  async #pass(
+    isUrgent = false,
+    watch: WriteWatch | null = null,
+  ): Promise<{ startMs: number; hasListedAll: boolean }> {
+    const { result, startMs } = await this.#copy.pass(isUrgent, watch)
+    const { refusal, refusedCount, listedCount, hasListedAll } = result
     this.#keyCount = listedCount
-    if (!refusal) return startMs
+    if (!refusal) return { startMs, hasListedAll }
     const what = `${this.#target.name} has refused ${counted(refusedCount, 'item')}`
     const advice = refusal.why.includes('out of memory') ? `: ${this.#memoryAdvice}` : ''
     throw new Error(`${what}, such as ${textOf(refusal.key)} (${refusal.why})${advice}`)

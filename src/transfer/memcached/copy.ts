@@ -24,6 +24,7 @@ import type { Selection } from './selection.ts'
 import { selectKept } from './selection.ts'
 import type { SlabPlan } from './slabs.ts'
 import type { CopyState, KeyRecord, StateHeader } from './state.ts'
+import { type WriteWatch, watchedShare } from './write-watch.ts'
 
 const RETRY_MS = 30_000
 const RETRY_PAUSE_MS = 300
@@ -365,11 +366,28 @@ export class Copy {
     return count
   }
 
+  /** @returns null unless a watch of the only source would make the next passes shorter. */
+  async watchSource(): Promise<WriteWatch | null> {
+    const {
+      sources: [source, ...others],
+      selection,
+      state,
+    } = this.#task
+    if (!source || others.length > 0) return null
+    const itemCount = this.#lastFacts.get(source)?.itemCount ?? 0
+    if (watchedShare(state.records.size, itemCount) >= 1) return null
+    return source.watchWrites(selection.includes)
+  }
+
   /**
    * @param isUrgent Whether a switch may follow, which no crawl should delay.
+   * @param watch From `watchSource`. Every pass since then must have got it.
    * @returns the pass's result, and when it began in Unix milliseconds.
    */
-  async pass(isUrgent = false): Promise<{ result: PassResult; startMs: number }> {
+  async pass(
+    isUrgent = false,
+    watch: WriteWatch | null = null,
+  ): Promise<{ result: PassResult; startMs: number }> {
     const { io, sources, state, follows, signal, onProgress } = this.#task
     const assertSamePeers = async (): Promise<void> => {
       assertSameCopy(state.header as StateHeader, await this.#identities(), state.path)
@@ -381,12 +399,17 @@ export class Copy {
       }
       onProgress(doneCount, totalCount)
     }
+    let attemptCount = 0
     return this.#retrying(async (onBatch) => {
       const startMs = io.clock.wallMs()
+      // A failed attempt has taken keys that it may not have copied.
+      const isRetry = attemptCount++ > 0
+      const storedKeys = (await watch?.takeKeys()) ?? null
       await assertSamePeers()
       const facts = new Map(this.#lastFacts)
       const options = {
         ...this.#task,
+        storedKeys: isRetry ? null : storedKeys,
         batchKeys: this.#batchKeys,
         isOmitted: (key: string, accessedS: number) =>
           accessedS <= this.#plannedS && this.#plan?.omittedKeys.has(key) === true,

@@ -12,7 +12,7 @@ import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
 import { PassingError } from './link.ts'
 import type { DumpedItem } from './listing.ts'
 import type { Peer } from './peer.ts'
-import type { ItemAnswer, ItemRequest } from './requests.ts'
+import { type ItemAnswer, type ItemRequest, needsPacket } from './requests.ts'
 import type { Selection } from './selection.ts'
 import { listedPrefixesOf } from './selection.ts'
 import { type CopyState, KeyRecord } from './state.ts'
@@ -33,6 +33,8 @@ export interface PassOptions {
   readonly isOmitted: (key: string, accessedS: number) => boolean
   /** Whether a source has evicted items of this key's class since the last complete pass began. */
   readonly hasEvicted: (source: Peer, key: string) => boolean
+  /** The selected keys that the only source has stored since the last pass began; null if unknown. */
+  readonly storedKeys: ReadonlySet<string> | null
   /** The most keys in one batch. */
   readonly batchKeys: number
   /** Rejects if a source has lost its items, or the target its copies. */
@@ -42,6 +44,8 @@ export interface PassOptions {
 }
 
 export class PassResult {
+  /** False if the pass has inspected only the known and the stored keys. */
+  hasListedAll = true
   /** The selected keys that the sources have listed, and those on more than one source. */
   listedCount = 0
   duplicateCount = 0
@@ -79,8 +83,11 @@ export class CopyPass {
 
   async run(): Promise<void> {
     const { sources, selection, state, onProgress } = this.#options
+    const keys = this.#possibleKeys()
+    this.result.hasListedAll = keys === null
     for (const [at, source] of sources.entries()) {
-      await source.list(listedPrefixesOf(selection), (item) => this.#note(item, at, source.aheadS))
+      const note = (item: DumpedItem): void => this.#note(item, at, source.aheadS)
+      await (keys ? source.listKeys(keys, note) : source.list(listedPrefixesOf(selection), note))
     }
     const changed: [string, KeyRecord][] = []
     for (const entry of state.records) if (this.#isDue(entry[1])) changed.push(entry)
@@ -99,6 +106,16 @@ export class CopyPass {
   }
 
   // ---------------------------------------------------------------- listing
+
+  /** Every selected key that the source can have; null if only a listing can tell. */
+  #possibleKeys(): string[] | null {
+    const { storedKeys, state } = this.#options
+    if (!storedKeys) return null
+    const keys = [...state.records.keys()]
+    for (const key of storedKeys) if (!state.records.has(key)) keys.push(key)
+    // A packet does not tell an item's lifetime.
+    return keys.some(needsPacket) ? null : keys
+  }
 
   /** Of a key's items on several sources, the one that was accessed last counts, even once it is gone. */
   #note(item: DumpedItem, source: number, aheadS: number): void {

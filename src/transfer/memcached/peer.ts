@@ -21,6 +21,7 @@ import {
   shownReply,
 } from './requests.ts'
 import { type SlabLayout, slabLayoutOf } from './slabs.ts'
+import { WriteWatch } from './write-watch.ts'
 
 /** The first version that accepts keys in base64. */
 export const OLDEST_MEMCACHED = '1.6.10'
@@ -35,6 +36,7 @@ const ITEM_OVERHEAD_BYTES = 64
 const CONDITIONAL_DELETE_SINCE = '1.6.13'
 /** memcached reads an expiry as a signed 32-bit number, which ends in January 2038. */
 const MEMCACHED_EXPIRY_S_MAX = 2 ** 31 - 1
+const LISTED_AT_ONCE = 1_000
 const CRAWL = { everyMs: 5_000, pollMs: 20, waitMsMax: 300_000 } as const
 
 export interface PeerFacts {
@@ -96,6 +98,11 @@ export abstract class Peer {
   /** Call it often between listings, which keep memcached from freeing its expired items. */
   async freeExpired(): Promise<void> {}
 
+  /** @returns null if the server does not report its writes. */
+  async watchWrites(_includes: (key: string) => boolean): Promise<WriteWatch | null> {
+    return null
+  }
+
   async stats(group: string): Promise<StatLines> {
     const link = await this.link('text')
     link.send([`stats ${group}`.trimEnd(), '\r\n'])
@@ -114,6 +121,26 @@ export abstract class Peer {
     const link = await this.connect()
     this.#listing = link
     await listItems(link, prefixes, onItem).finally(() => this.abortListing())
+  }
+
+  /** Like `list`, for these keys alone. None may need a packet. Every item seems just accessed. */
+  async listKeys(keys: readonly string[], onItem: (item: DumpedItem) => void): Promise<void> {
+    for (let first = 0; first < keys.length; first += LISTED_AT_ONCE) {
+      const batch = keys.slice(first, first + LISTED_AT_ONCE)
+      // By the server's own clock, so that an expiry is off by less than `SLACK_S`.
+      const accessedS = Number((await this.stats('')).get('time'))
+      const answers = await this.ask(batch.map((key) => ({ kind: 'inspect', key })))
+      for (const [
+        at,
+        { status, why, casUnique = '0', secondsLeft = -1, valueBytes = 0 },
+      ] of answers.entries()) {
+        if (why !== undefined)
+          throw new PassingError(`${this.name} cannot read an item: ${why}`, 'notRead')
+        if (status !== 'done') continue
+        const expiresS = secondsLeft === -1 ? -1 : accessedS + secondsLeft
+        onItem({ key: batch[at] as string, expiresS, accessedS, casUnique, bytes: valueBytes })
+      }
+    }
   }
 
   /** A listing in progress fails for a passing reason. */
@@ -210,6 +237,11 @@ export class MemcachedPeer extends Peer {
     const link = await this.link('text')
     link.send(['lru_crawler crawl all\r\n'])
     if ((await link.line()) === 'OK') this.#isCrawling = true
+  }
+
+  override watchWrites(includes: (key: string) => boolean): Promise<WriteWatch | null> {
+    const countDropped = async () => Number((await this.stats('')).get('log_worker_dropped'))
+    return WriteWatch.open({ io: this.io, connect: () => this.connect(), includes, countDropped })
   }
 
   /** A listing needs the crawler. */

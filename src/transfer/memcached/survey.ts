@@ -36,6 +36,8 @@ export interface MemcachedSurvey {
   /** Those of the listed sessions, whether or not they have keys. */
   readonly logoutIndexes: readonly LogoutIndex[]
   readonly limitBytes: number
+  /** How long a listing of all keys took. */
+  readonly listingMs?: number
   /** How many items the servers have evicted since they started; null if they run with `-M`. */
   readonly evictionCount: number | null
   /** The arguments of `raftcached serve` for the address and the limits, as latin1 strings. */
@@ -47,7 +49,7 @@ export interface MemcachedSurvey {
  * @param keptForms Likewise.
  */
 export async function survey(
-  { random }: Io,
+  { clock, random }: Io,
   sources: readonly Peer[],
   configured: readonly string[] = [],
   keptForms: readonly KeyForm[] = [],
@@ -65,7 +67,9 @@ export async function survey(
     return groups
   }
   const kept = keptForms.map((form) => ({ form, isExclusive: true }))
+  const startMs = clock.monotonicMs()
   let groups = await list([])
+  const listingMs = clock.monotonicMs() - startMs
   for (let count = 1; count < LISTINGS_MAX; count++) {
     const earlier = groups.forms.map(({ candidate }) => candidate)
     const found = await findCandidates(sources, groups.formlessSessions)
@@ -84,6 +88,7 @@ export async function survey(
     prefixes: rows.sort((a, b) => b.bytes - a.bytes),
     logoutIndexes: [...groups.logoutIndexes.values()],
     limitBytes: settings.reduce((sum, each) => sum + Number(each.get('maxbytes')), 0),
+    listingMs,
     evictionCount: settings[0]?.get('evictions') === 'off' ? null : evictionCount,
     flags: flagsFor(settings),
   }
