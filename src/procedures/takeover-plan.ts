@@ -18,6 +18,7 @@ import { softwareOfPrefix } from '../protocol/known-keys.ts'
 import { printableMessage } from '../protocol/printable.ts'
 import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
+import { smallItemsWarning } from '../server/limits/small-items.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
 import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
@@ -93,6 +94,8 @@ export async function planTakeover(
       `a full server needs ${sizeText(neededBytes)} of memory, more than this machine has: lower ${source}`,
     )
   }
+  const unusable = smallItemsWarning('-m', options.memoryLimit)
+  if (unusable) warn(unusable)
 
   say(`Listing the keys of memcached at ${listeners.map(listenerText).join(', ')}`)
   // A rerun adds to the prefixes that the interrupted run has recorded.

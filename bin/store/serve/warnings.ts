@@ -9,6 +9,7 @@ import {
   overriddenSettings,
   type StoredSettings,
 } from '../../../src/protocol/cluster/start-options.ts'
+import { smallItemsWarning } from '../../../src/server/limits/small-items.ts'
 import { startOptionsOf } from '../../../src/server/start.ts'
 import { environmentWarnings, isUnit } from '../../lib/environment-warnings.ts'
 import { cgroupWarning } from '../../lib/memory-limit.ts'
@@ -48,6 +49,7 @@ export function settingWarnings(flags: ResolvedFlags, hasSocketUnit = false): st
       !flags.tlsOptional &&
       `${nameOf('tlsOptional', '--tls-optional')} has no effect without a certificate: add --tls-cert and --tls-key`,
     cgroupWarning('-m', flags),
+    smallItemsWarning('-m', flags.memoryLimit),
   ].filter((warning) => typeof warning === 'string')
 }
 
