@@ -19,6 +19,8 @@ import { obstacleToLeaving, toleranceOf, type UnfitMember, unfitAmong } from './
 
 /** Long enough for a dead voter to be replaced. Progress in catching up extends it. */
 const SETTLE_MS = 45_000
+/** The leader does not report how far a snapshot has come, and gigabytes take minutes. */
+const COPY_MS_MAX = 3_600_000
 const LEAVE_MS = 20_000
 /** A member that lacks no more entries than this has the data. */
 const LAG_MAX = 1_000
@@ -144,11 +146,18 @@ export async function awaitSettled(
   say: (line: string) => void,
 ): Promise<ClusterStatus> {
   let status: ClusterStatus | undefined
+  const { clock } = cluster.io
+  const startMs = clock.monotonicMs()
+  const isCopying = (why: string): boolean => why.startsWith('copying')
   const ask = async (): Promise<string | null> => {
     status = await leaderStatus(cluster)
-    return whyUnsettled(status, typeof joiner === 'function' ? await joiner() : joiner)
+    const why = whyUnsettled(status, typeof joiner === 'function' ? await joiner() : joiner)
+    const passedMs = clock.monotonicMs() - startMs
+    // Without writes, only the time changes the reason, and so counts as progress.
+    if (why === null || !isCopying(why) || passedMs > COPY_MS_MAX) return why
+    return passedMs < 1_000 ? why : `${why} (${Math.floor(passedMs / 1_000)} s)`
   }
-  await waitUntil(cluster, ask, SETTLE_MS, say, (why) => why.startsWith('copying'))
+  await waitUntil(cluster, ask, SETTLE_MS, say, isCopying)
   return outlastBurst(cluster, status as ClusterStatus)
 }
 

@@ -70,6 +70,31 @@ test.each(['are enough', 'include a dead one that is replaced late'])(
   },
 )
 
+test('a join outlasts a long copy, although nobody writes', async () => {
+  const site = new ScriptedSite()
+  site.settings = { ...SETTINGS, timing: 'shipped' }
+  await site.start(1)
+  const { cluster, machines } = site
+  const first = machines[0] as Machine
+  for (let at = 0; at < 60; at++) await cluster.ask(set(`page${at}`, 'p'.repeat(100_000)), first)
+  await cluster.pass(2_000)
+  const joiner = site.join()
+  cluster.network.thinTo.set(joiner.host.name, 80)
+  const operator = new Host(cluster.world, cluster.network, 'operator').boot()
+  const access = accessByKey(operator, keyOf('key 1'), [first.address])
+  const startMs = cluster.world.nowMs
+  let outcome: string | undefined
+  const readId = async () => joiner.id ?? ''
+  awaitSettled(access, readId, () => {})
+    .then(() => 'joined', String)
+    .then((text) => {
+      outcome = text
+    })
+  await cluster.world.runFor(200_000, () => outcome !== undefined)
+  expect(outcome).toBe('joined')
+  expect(cluster.world.nowMs - startMs).toBeGreaterThan(50_000)
+})
+
 test('while a voter has a full disk, no machine may fail, and no other voter may leave', async () => {
   const limits = { ...SETTINGS.limits, diskReserveBytes: null }
   const { cluster, first, second } = await grown(3, undefined, { ...SETTINGS, limits })
