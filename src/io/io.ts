@@ -30,6 +30,8 @@ export interface ProcessFacts {
   readonly machine: string
   /** The CPU time that this process has used. */
   cpuMs(): { readonly user: number; readonly system: number }
+  /** The most memory that JavaScript objects may take; absent in the simulator. */
+  readonly heapLimitBytes?: number
   /** The resident set size; absent in the simulator. */
   residentBytes?(): number
   /**

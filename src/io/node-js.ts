@@ -23,6 +23,7 @@ import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
 import { promisify } from 'node:util'
+import { getHeapStatistics } from 'node:v8'
 import { findAddresses, listenOnEachFamily, lookUpAll, resolveAhead } from './addresses.ts'
 import { cgroupMemoryBytes, cgroupSpareBytes } from './cgroup-memory.ts'
 import { NodeDatagramSocket } from './datagrams.ts'
@@ -70,6 +71,7 @@ export function createNodeIo(): Io {
         const { user, system } = process.cpuUsage()
         return { user: user / 1000, system: system / 1000 }
       },
+      heapLimitBytes: getHeapStatistics().heap_size_limit,
       residentBytes: () => process.memoryUsage.rss(),
       freeMemory: () => collectGarbage('major'),
     },

@@ -21,6 +21,7 @@ import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { smallItemsWarning } from '../server/limits/small-items.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
 import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
+import { assertKeysFit } from '../transfer/memcached/key-limit.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
 import type {
   ChosenLists,
@@ -133,6 +134,7 @@ export async function planTakeover(
   }
   const copied = recommendation.rows.filter(({ fate }) => fate !== 'cache')
   const copiedCount = copied.reduce((sum, { items }) => sum + items, 0)
+  assertKeysFit(io.process, copiedCount)
   const window = await describeWindow(memcached, found, copiedCount)
   if (window) say(window)
   return { peer: memcached, listeners, config, recommendation }

@@ -1,5 +1,7 @@
 /** Counts and measures the items of a copy. It writes nothing. */
 
+import type { Io } from '../../io/io.ts'
+import { assertKeysFit } from './key-limit.ts'
 import type { DumpedItem } from './listing.ts'
 import { SLACK_S } from './pass.ts'
 import type { Peer } from './peer.ts'
@@ -34,12 +36,15 @@ export function listSelected(
 
 /** Decides which optional items stay behind, so that they evict no kept item from memcached. */
 export async function planExport(
+  io: Io,
   source: Peer,
   selection: Selection,
   layout: SlabLayout,
 ): Promise<SlabPlan> {
   const listed: { key: string; accessedS: number }[] = []
-  await listSelected(source, selection, ({ key, accessedS }) => listed.push({ key, accessedS }))
+  await listSelected(source, selection, ({ key, accessedS }) =>
+    assertKeysFit(io.process, listed.push({ key, accessedS })),
+  )
   const keys = listed.sort((a, b) => b.accessedS - a.accessedS).map(({ key }) => key)
   const required: SizedItem[] = []
   const optional: SizedItem[] = []

@@ -17,6 +17,7 @@ import {
   missingAmong,
   planExport,
 } from './census.ts'
+import { assertKeysFit } from './key-limit.ts'
 import { PassingError } from './link.ts'
 import { COPY_UNIQUES, CopyPass, type PassResult, SLACK_S } from './pass.ts'
 import type { Peer, PeerFacts } from './peer.ts'
@@ -198,7 +199,7 @@ export class Copy {
     await this.#retrying(() => this.#begin())
     this.#plannedS = this.#task.io.clock.wallMs() / 1000 + SLACK_S
     if (source && slabs)
-      this.#plan = await this.#retrying(() => planExport(source, selection, slabs))
+      this.#plan = await this.#retrying(() => planExport(this.#task.io, source, selection, slabs))
   }
 
   /** Compares the copies with the target, which may have moved to another address. */
@@ -305,6 +306,7 @@ export class Copy {
   async #emptyTarget(): Promise<void> {
     const { target, state, selection, ifOccupied, signal, onNote } = this.#task
     const sourceCount = await this.#surveySources()
+    assertKeysFit(this.#task.io.process, sourceCount)
     const keys = new Set<string>()
     const replaces = ifOccupied === 'replace' && sourceCount > 0
     await listSelected(

@@ -9,6 +9,7 @@
 import { crc32 } from 'node:zlib'
 import type { Io } from '../../io/io.ts'
 import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
+import { assertKeysFit } from './key-limit.ts'
 import { PassingError } from './link.ts'
 import type { DumpedItem } from './listing.ts'
 import type { Peer } from './peer.ts'
@@ -125,6 +126,7 @@ export class CopyPass {
     if (!record) {
       if (!this.#options.selection.includes(item.key)) return
       if (this.#options.isOmitted(item.key, accessedS)) return void this.result.omittedCount++
+      assertKeysFit(this.#options.io.process, records.size + 1)
       record = new KeyRecord()
       record.source = source
       records.set(Buffer.from(item.key, 'latin1').toString('latin1'), record) // a flat string
