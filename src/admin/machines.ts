@@ -155,7 +155,7 @@ export async function awaitSettled(
     const passedMs = clock.monotonicMs() - startMs
     // Without writes, only the time changes the reason, and so counts as progress.
     if (why === null || !isCopying(why) || passedMs > COPY_MS_MAX) return why
-    return passedMs < 1_000 ? why : `${why} (${Math.floor(passedMs / 1_000)} s)`
+    return passedMs < 10_000 ? why : `${why} (${10 * Math.floor(passedMs / 10_000)} s)`
   }
   await waitUntil(cluster, ask, SETTLE_MS, say, isCopying)
   return outlastBurst(cluster, status as ClusterStatus)
@@ -174,6 +174,9 @@ function whyUnsettled(
   const lag = (leading?.lastIndex ?? 0) - (own.lastIndex ?? 0)
   // Its lag grows with every write, which must not count as progress.
   if (!isAnswering(own)) return 'this machine does not answer the others'
+  const isFull = own.conditions?.some(({ code }) => code === 'diskFull')
+  if (isFull && (!own.lastIndex || lag > LAG_MAX))
+    return "this machine has no disk space for the cluster's data: free some, and run the command again"
   if (!own.lastIndex) return `copying the cluster's data, up to write ${leading?.lastIndex}`
   if (lag > LAG_MAX) return `copying the cluster's data: ${lag} writes to go`
   const liveCount = members.filter(isAnswering).length

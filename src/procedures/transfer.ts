@@ -106,6 +106,12 @@ export class Transfer {
   async converge(): Promise<number> {
     const watch = await this.#copy.watchSource()
     try {
+      if (watch) {
+        // The watch collects keys from its first call on. Any earlier key needs two listings, as in `start`.
+        await watch.takeKeys()
+        await this.#pass(true)
+        await this.#pass(true)
+      }
       let previous = { durationMs: Number.POSITIVE_INFINITY, hasListedAll: true }
       for (let count = 1; ; count++) {
         const { startMs, hasListedAll } = await this.#pass(true, watch)

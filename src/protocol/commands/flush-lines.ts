@@ -4,6 +4,7 @@
  *     flush_all <exptime> all\r\n                removes all items, as without cache mode
  *     flush_range <first> <last> <version>\r\n   removes the evictable items at the range's start
  *     flushed <time>\r\n                         ends the delayed flush that began at this time
+ *                                                (without steps, it also removes the items)
  *
  * The shard that owns `first` applies a `flush_range`, and replies with the hash to continue at.
  * It refuses the command if its eviction settings are older than `version`.
@@ -22,6 +23,9 @@ const SELECTIVE = `${UPGRADE}; the eviction settings have version `
 
 /** The internal reply to a delayed flush, which the leader of shard 0 begins when it is due. */
 export const FLUSH_IS_SCHEDULED = `${UPGRADE} with a delay`
+
+/** The internal reply to a flush that needs no steps. `OK` would mean that the kept items are gone too. */
+export const CACHE_IS_FLUSHED = `${UPGRADE} at once`
 
 /** The reply to a refused `flush_range`. If the flush times out, its error ends with this text. */
 export const SETTINGS_ARE_OUTDATED = 'a shard has not received the eviction settings: flush again'

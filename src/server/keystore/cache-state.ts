@@ -7,6 +7,8 @@ export interface CacheState {
   readonly flushAtMs: number
   /** The `flushAtMs` of such a flush that has begun and is not complete; 0 if there is none. */
   readonly dueFlushMs: number
+  /** Log time until which the periodic sweeps pause after a large flush. Since protocol 18. */
+  readonly sweepsAtMs?: number
 }
 
 export const NO_CACHE_STATE: CacheState = { skippedIndexes: 0, flushAtMs: 0, dueFlushMs: 0 }

@@ -629,7 +629,10 @@ export class ItemStore {
    * @returns whether there is more to do at once.
    */
   shrink(nowMs: number): boolean {
-    return this.reclaim() || this.#arena.shrink(nowMs, this.#flushed) || this.#index.shrink(nowMs)
+    const isReclaiming = this.reclaim()
+    // Large values cannot use the segments that reclaiming has freed so far.
+    if (isReclaiming && !this.hasNewLarge) return true
+    return this.#arena.shrink(nowMs, this.#flushed) || this.#index.shrink(nowMs) || isReclaiming
   }
 
   /** Whether `shrink` is urgent, because large values cannot use the memory that it frees. */

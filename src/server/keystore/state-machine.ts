@@ -23,6 +23,7 @@ import {
   parseCommand,
 } from '../../protocol/commands/commands.ts'
 import {
+  CACHE_IS_FLUSHED,
   FLUSH_IS_SCHEDULED,
   flushedTimeIn,
   nextHashReply,
@@ -127,6 +128,8 @@ const SWEEP_ITEMS_PER_MS = 2 ** 19
 const BUCKET_MS_MAX = 64
 /** The most log time that one entry makes up for. */
 const SWEEP_MS_MAX = 1_500
+/** A server reclaims several times as many flushed items in a millisecond. */
+const FLUSHED_PER_PAUSED_MS = 250
 
 /** Entries that Raft itself appends. They contain no commands. */
 const RAFT_VERBS = ['noop', 'time', 'config']
@@ -140,6 +143,7 @@ const DELETED: CommandReply = { line: 'DELETED' }
 const TOUCHED: CommandReply = { line: 'TOUCHED' }
 const MOVED_AWAY: CommandReply = { line: MOVED_REPLY }
 const SCHEDULED: CommandReply = { line: FLUSH_IS_SCHEDULED }
+const FLUSHED: CommandReply = { line: CACHE_IS_FLUSHED }
 const OUTDATED: CommandReply = { line: SETTINGS_ARE_OUTDATED }
 const OPENED: CommandReply = { line: 'OPEN' }
 export const TOO_MANY_SESSIONS: CommandReply = { line: 'SERVER_ERROR too many sessions' }
@@ -523,6 +527,8 @@ export class StateMachine {
       case 'flush_range':
         return this.#applyFlushRange(rangeToFlush(command), versionToFlush(command))
       case 'flushed':
+        if (this.flushesAtOnce && flushedTimeIn(command) === this.#cache.dueFlushMs)
+          this.#flushCache()
         this.#cache = withFlushComplete(this.#cache, flushedTimeIn(command))
         return OK
       case 'open':
@@ -752,12 +758,19 @@ export class StateMachine {
   #applyCacheFlush(exptime: number): CommandReply {
     if (exptime <= 0 && !this.flushesAtOnce) return { line: selectiveReply(this.evictionVersion) }
     if (exptime <= 0) {
-      this.#items.flush()
-      return OK
+      this.#flushCache()
+      return FLUSHED
     }
     const atMs = expiryOf(exptime, this.#timeMs)
     if (atMs > this.#timeMs) this.#cache = withPendingFlush(this.#cache, atMs)
     return SCHEDULED
+  }
+
+  /** The pace of the sweeps follows the count of items, so they pause while flushed records fill the buckets. */
+  #flushCache(): void {
+    const pauseMs = Math.floor(this.#items.flush() / FLUSHED_PER_PAUSED_MS)
+    const sweepsAtMs = Math.max(this.#timeMs + pauseMs, this.#cache.sweepsAtMs ?? 0)
+    if (pauseMs > 0) this.#cache = { ...this.#cache, sweepsAtMs }
   }
 
   /** Stops at the first hash that this shard does not own, because its items may be migrating. */
@@ -876,12 +889,8 @@ export class StateMachine {
       this.#flush(this.#flushes.next)
     }
     this.#cache = atTime(this.#cache, timeMs)
-    if (this.#cache.dueFlushMs !== 0 && this.flushesAtOnce) {
-      this.#items.flush()
-      this.#cache = withFlushComplete(this.#cache, this.#cache.dueFlushMs)
-    }
     if (toSecond !== fromSecond) this.sessions.expire()
-    if (!this.#items.hasExpiring) return
+    if (!this.#items.hasExpiring || timeMs < (this.#cache.sweepsAtMs ?? 0)) return
     if (configProtocol(this.#config) >= SINCE.eviction) return this.#sweepSince(fromMs)
     const first = Math.max(fromSecond + 1, toSecond - SWEEPS_MAX + 1)
     for (let second = first; second <= toSecond; second++) {

@@ -13,7 +13,7 @@ export class WriteOrder {
   reached = 0
   /** Whether any write could mark an item as stale. */
   hasInvalidated = false
-  /** Whether a `flush_all` is in flight. In cache mode it takes many entries, so nothing overlaps. */
+  /** Whether a `flush_all` is in flight. In cache mode it can take many entries, so nothing overlaps. */
   isFlushing = false
   /** Which numbered writes may get provisional replies. */
   provisional: ProvisionalScope | null = null

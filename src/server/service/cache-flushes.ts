@@ -12,6 +12,7 @@ import { type BackoffRange, retryDelayMs } from '../../protocol/backoff.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
+  CACHE_IS_FLUSHED,
   FLUSH_IS_SCHEDULED,
   flushedLine,
   flushRangeLine,
@@ -38,6 +39,8 @@ const RESCAN: BackoffRange = { firstMs: 500, maxMs: 30_000 }
  * of a proxy share its connection, and must not wait for the whole scan.
  */
 const ATTEMPT_MS = 100
+/** The longest wait for the count of the evictable items. */
+const COUNT_MS_MAX = 60_000
 /** How many numbered flushes are remembered for their retries. */
 const NUMBERED_MAX = 1_000
 
@@ -51,6 +54,7 @@ export interface CacheFlushesOptions {
   readonly io: { readonly clock: Clock; readonly timers: Timers }
   readonly requestTimeoutMs: number
   readonly replica: () => Replica | null
+  readonly hasShards: () => boolean
   readonly write: (command: Buffer, waiter: Waiter) => void
 }
 
@@ -90,20 +94,21 @@ export class CacheFlushes {
 
   /** @param command A `flush_all`, which may be numbered; valid only during the call. */
   flush(command: Buffer, waiter: Waiter, sinceMs = this.#nowMs): void {
-    const { io, replica, write, requestTimeoutMs } = this.#options
-    // After a change of the lists, the flush would first count the remaining items in one step.
-    const machine = replica()?.machine
-    const mustCount = machine?.flushesAtOnce && machine.items.evictable?.isCounting
-    if (mustCount && this.#nowMs < sinceMs + requestTimeoutMs) {
+    const { io, replica, write, hasShards } = this.#options
+    const once = isOnceAt(command, 0) ? readOnce(command, 0) : null
+    const isOfAll = isFlushOfAll(command)
+    if (!isOfAll && this.#mustCount && this.#nowMs < sinceMs + COUNT_MS_MAX) {
+      if (once && this.#nowMs >= sinceMs + ATTEMPT_MS) return waiter.done(STILL_RUNNING)
       const copy = Buffer.from(command)
       return void io.timers.after(RETRY_MS, () => this.flush(copy, waiter, sinceMs))
     }
-    const once = isOnceAt(command, 0) ? readOnce(command, 0) : null
-    const isOfAll = isFlushOfAll(command)
     const onLogged = (outcome: WriteOutcome): void => {
       if (outcome.kind !== 'applied') return waiter.done(outcome)
-      const version = versionInReply(outcome.reply)
-      if (version === null && outcome.reply !== FLUSH_IS_SCHEDULED) waiter.done(outcome)
+      const { reply } = outcome
+      // Shard 0 may have flushed before it knew of the other shards.
+      const version = reply === CACHE_IS_FLUSHED && hasShards() ? 0 : versionInReply(reply)
+      const isInternal = reply === FLUSH_IS_SCHEDULED || reply === CACHE_IS_FLUSHED
+      if (version === null && !isInternal) waiter.done(outcome)
       else if (isOfAll) waiter.done(WAS_BEHIND)
       else if (version === null) waiter.done({ ...outcome, reply: 'OK' })
       else this.#complete(once && `${once.session} ${once.number}`, version, outcome.index, waiter)
@@ -121,6 +126,10 @@ export class CacheFlushes {
     if (!dueMs || replica.raft.role !== 'leader') return
     const name = `${replica.raft.term} ${dueMs}`
     if (name === this.#delayed || this.#nowMs < this.#retryAtMs) return
+    if (replica.machine.flushesAtOnce) {
+      if (!this.#mustCount && replica.proposeInternal(flushedLine(dueMs), 1)) this.#delayed = name
+      return
+    }
     this.#delayed = name
     const scan = this.#nextScan(replica.machine.evictionVersion)
     scan.waiters.add(() => {
@@ -132,6 +141,12 @@ export class CacheFlushes {
         this.#delayed = ''
       }
     })
+  }
+
+  /** After a change of the lists, a flush would first count the remaining items in one long step. */
+  get #mustCount(): boolean {
+    const machine = this.#options.replica()?.machine
+    return machine?.flushesAtOnce === true && machine.items.evictable?.isCounting === true
   }
 
   /** @param number Identifies a numbered flush. */

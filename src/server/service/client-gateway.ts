@@ -81,6 +81,7 @@ export class ClientGateway implements ClientStore {
       io,
       requestTimeoutMs: options.requestTimeoutMs,
       replica: () => this.replica,
+      hasShards: () => this.shards !== null,
       write: (command, waiter) => this.write(command, waiter),
     })
   }

@@ -522,9 +522,12 @@ export class KeystoreFiles {
   }
 
   /** Opening a view would otherwise reclaim all flushed items in one step. */
-  async #awaitReclaimed(): Promise<void> {
+  async #awaitReclaimed(signal?: AbortSignal): Promise<void> {
     const { io, machine } = this.#options
-    while (machine().items.reclaim()) await new Promise<void>((resolve) => io.timers.soon(resolve))
+    while (machine().items.reclaim()) {
+      signal?.throwIfAborted()
+      await new Promise<void>((resolve) => io.timers.soon(resolve))
+    }
   }
 
   #openView({ items }: StateMachine): ItemsView {
@@ -550,7 +553,7 @@ export class KeystoreFiles {
       disk.growthUntilFile(segmentBytes) < segmentBytes
     if (isTight && !isStopped()) await store.endSegment()
     if (isTight && disk.isPaced) await this.#awaitApplied(this.#options.raft.log.stableIndex)
-    await this.#awaitReclaimed()
+    await this.#awaitReclaimed(signal)
     const machine = this.#options.machine()
     const header = this.#headerOf(machine)
     const sessions = machine.sessions.encoded()

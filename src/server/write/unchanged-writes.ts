@@ -132,7 +132,7 @@ export class UnchangedWrites {
   logGuessesBefore(command: Buffer): void {
     if (this.#guesses.size === 0) return
     const plain = withoutNumber(command)
-    const isFlush = hasVerb(plain, 'flush_all') || isFlushRange(plain)
+    const isFlush = hasVerb(plain, 'flush_all') || hasVerb(plain, 'flushed') || isFlushRange(plain)
     for (const hash of isFlush ? this.#guesses.keys() : [hashOfCommand(plain)]) {
       for (const write of this.#guesses.get(hash) ?? []) {
         const { client } = write.waiter

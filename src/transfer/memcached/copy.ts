@@ -383,7 +383,7 @@ export class Copy {
 
   /**
    * @param isUrgent Whether a switch may follow, which no crawl should delay.
-   * @param watch From `watchSource`. Every pass since then must have got it.
+   * @param watch From `watchSource`. The pass then inspects only the known keys, and those that the watch reports.
    * @returns the pass's result, and when it began in Unix milliseconds.
    */
   async pass(

@@ -16,10 +16,10 @@ export function assertKeysFit(
 ): void {
   const keysMax = Math.min(MAP_KEYS_MAX, Math.floor((heapLimitBytes - BASE_BYTES) / KEY_BYTES))
   if (keyCount <= keysMax) return
-  const heapMib = Math.ceil((2 * heapLimitBytes) / MIB)
+  const heapMib = Math.ceil(Math.max(2 * heapLimitBytes, BASE_BYTES + keyCount * KEY_BYTES) / MIB)
   const orRaise =
     keysMax < MAP_KEYS_MAX && keyCount <= MAP_KEYS_MAX
-      ? `, or run the command with NODE_OPTIONS=--max-old-space-size=${heapMib}`
+      ? `, or write NODE_OPTIONS=--max-old-space-size=${heapMib} before the command, and after any sudo`
       : ''
   throw new StoreError(
     'invalid',

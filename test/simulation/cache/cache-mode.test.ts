@@ -1,8 +1,11 @@
 /** Cache mode in a simulated cluster: early fills, and flushes that spare the kept keys. */
 
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
+import { EvictionUpkeep } from '../../../src/server/cache/eviction/upkeep.ts'
+import { Evictable } from '../../../src/server/keystore/evictable.ts'
+import { ItemStore } from '../../../src/server/keystore/item-store.ts'
 import type { Replica } from '../../../src/server/replica/replica.ts'
 import type { Server } from '../../../src/server/server.ts'
 import {
@@ -218,6 +221,47 @@ describe('a fill', () => {
 describe('a flush', () => {
   const sessions = keys('session:', 200)
   const pages = keys('page:', 3_000)
+  /** They flush in steps. */
+  const withOlderMembers = () => started(1, 3, {}, SINCE.flushesAtOnce - 1)
+  const lastIndexOf = (scenario: Scenario) => leaderOf(scenario).replica?.raft.log.lastIndex ?? 0
+
+  test.each([0, 1])('with a delay of %d s needs no steps without shards', async (delayS) => {
+    const scenario = await started()
+    await store(scenario, [...sessions, ...pages])
+    const steps = vi.spyOn(ItemStore.prototype, 'flushEvictable')
+    onTestFinished(() => steps.mockRestore())
+    expect(await scenario.connect().ask(`flush_all ${delayS}\r\n`)).toBe('OK\r\n')
+    await scenario.cluster.pass(delayS * 2_500)
+    expect([await hits(scenario, pages), await hits(scenario, sessions)]).toEqual([0, 200])
+    expect(steps).not.toHaveBeenCalled()
+  })
+
+  test('takes steps beside older members', async () => {
+    const scenario = await withOlderMembers()
+    await store(scenario, pages)
+    const indexBefore = lastIndexOf(scenario)
+    expect(await scenario.connect().ask('flush_all\r\n')).toBe('OK\r\n')
+    expect(lastIndexOf(scenario)).toBeGreaterThan(indexBefore + 1)
+    expect(await hits(scenario, pages)).toBe(0)
+  })
+
+  test('waits until the items are counted, without holding up the other clients of a proxy', async () => {
+    const scenario = await started()
+    await store(scenario, pages)
+    const [flusher, other] = [scenario.connect(), scenario.connect()]
+    const isCounting = vi.spyOn(Evictable.prototype, 'isCounting', 'get').mockReturnValue(true)
+    const count = vi.spyOn(EvictionUpkeep.prototype, 'runDue').mockReturnValue()
+    const flush = vi.spyOn(ItemStore.prototype, 'flush').mockReturnValue(0)
+    onTestFinished(() => void vi.restoreAllMocks())
+    flusher.send('flush_all\r\n')
+    await scenario.cluster.pass(10)
+    expect(await other.ask(set('session:1', 'v'))).toBe('STORED\r\n')
+    await scenario.cluster.pass(500)
+    expect([flusher.text, flush.mock.calls]).toEqual(['', []])
+    for (const spy of [isCounting, count, flush]) spy.mockRestore()
+    expect(await flusher.reply()).toBe('OK\r\n')
+    expect(await hits(scenario, pages)).toBe(0)
+  })
 
   test.each([1, 2])('removes only the evictable items of %d shards', async (shards) => {
     const scenario = await started(shards)
@@ -289,7 +333,7 @@ describe('a flush', () => {
   })
 
   test('that takes long does not hold up the other clients of a proxy', async () => {
-    const scenario = await started()
+    const scenario = await withOlderMembers()
     await store(scenario, keys('page:', 40_000))
     const [flusher, other] = [scenario.connect(), scenario.connect()]
     await other.ask(set('session:1', 'v'))
@@ -303,7 +347,7 @@ describe('a flush', () => {
   })
 
   test('that outlasts the request timeout is awaited by the proxy and the library', async () => {
-    const scenario = await started()
+    const scenario = await withOlderMembers()
     const { cluster } = scenario
     const library = await clientOf(cluster, 'program')
     const flushes = [
@@ -322,7 +366,7 @@ describe('a flush', () => {
   })
 
   test('with a delay that keeps failing is repeated with growing pauses', async () => {
-    const scenario = await started()
+    const scenario = await withOlderMembers()
     const replica = leaderOf(scenario).replica as Replica
     const completion = vi.spyOn(replica, 'proposeInternal').mockReturnValue(false)
     await scenario.cluster.ask('flush_all 1\r\n')

@@ -70,14 +70,20 @@ test.each(['are enough', 'include a dead one that is replaced late'])(
   },
 )
 
-test('a join outlasts a long copy, although nobody writes', async () => {
+test.each([
+  ['outlasts a long copy, although nobody writes', undefined, /^joined$/],
+  ['gives up if the disk cannot hold the copy', 1_000_000, /no disk space/],
+])('a join %s', async (_, availableBytes, expected) => {
   const site = new ScriptedSite()
-  site.settings = { ...SETTINGS, timing: 'shipped' }
+  site.settings = { ...SETTINGS, timing: 'shipped', segmentBytes: 1_000_000 }
   await site.start(1)
   const { cluster, machines } = site
   const first = machines[0] as Machine
   for (let at = 0; at < 60; at++) await cluster.ask(set(`page${at}`, 'p'.repeat(100_000)), first)
   await cluster.pass(2_000)
+  site.prepare = ({ host }) => {
+    if (availableBytes) host.disk.availableBytes = availableBytes
+  }
   const joiner = site.join()
   cluster.network.thinTo.set(joiner.host.name, 80)
   const operator = new Host(cluster.world, cluster.network, 'operator').boot()
@@ -91,8 +97,8 @@ test('a join outlasts a long copy, although nobody writes', async () => {
       outcome = text
     })
   await cluster.world.runFor(200_000, () => outcome !== undefined)
-  expect(outcome).toBe('joined')
-  expect(cluster.world.nowMs - startMs).toBeGreaterThan(50_000)
+  expect(outcome).toMatch(expected)
+  expect(cluster.world.nowMs - startMs).toBeGreaterThan(availableBytes ? 0 : 50_000)
 })
 
 test('while a voter has a full disk, no machine may fail, and no other voter may leave', async () => {

@@ -80,11 +80,21 @@ export const LEASE_BUGS: Bugs = {
     trips: READS_OLD,
     edit: [POLICY, 'isExpired(found.expiresAtMs, lastTimeMs)', 'false'],
   },
+  'flushed-item-returns': {
+    what: 'a read finds a flushed item whose memory has not been reclaimed',
+    plan: ['holders', 'cache mode', 'flush'],
+    trips: READS_OLD,
+    edit: [
+      'server/keystore/item-store.js',
+      'this.#flushed.has(location) ? 0 : location',
+      'location',
+    ],
+  },
   'holder-ignores-flush': {
-    what: 'a holder reads an item that an unapplied step of a flush removes',
+    what: 'a holder reads an item that an unapplied flush removes',
     plan: ['holders', 'slow hardware', 'cache mode', 'flush'],
     trips: READS_OLD,
-    edit: [UNAPPLIED, "verb === 'flush_range'", 'false'],
+    edit: [UNAPPLIED, "return verb === 'flush_range' ||", "return verb !== 'flush_all' &&"],
   },
   'holder-ignores-fills': {
     what: 'a holder answers a miss, although the leader may have acknowledged a fill',
