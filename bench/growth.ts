@@ -13,6 +13,7 @@ import { TestStandalone } from '../test/support/standalone.ts'
 import { TestTokenCluster } from '../test/support/token-cluster.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
 import { DAY_S, Load, longestStall, SESSION_PREFIX } from './growth/load.ts'
+import { awaitIdleMachine } from './idle-machine.ts'
 import { say } from './measure.ts'
 import { readResidentBytes } from './proc.ts'
 import { runCommand } from './run-command.ts'
@@ -110,6 +111,7 @@ async function measureCluster(limitMib: number): Promise<Column> {
     for (const server of cluster.servers) cluster.startServer(server)
     await cluster.ready(READY_MS)
   })
+  await awaitIdleMachine()
   return { ...(await measure(await leader())), wiped, start }
 }
 
@@ -129,22 +131,32 @@ async function measure({ port, pid, directory }: Subject): Promise<Column> {
   const load = new Load(endpoint)
   const durationMs = 1_000 * flags.seconds
   const column: Column = {}
-  const work = async (): Promise<void> => {
-    column.set = await load.pace(pid, [DAY_S], durationMs)
-    await load.pace(pid, [DAY_S, SHORT_S], 1_000 * SHORT_S)
-    column.expiringSet = await load.pace(pid, [DAY_S, SHORT_S], durationMs)
-    column.memory = readResidentBytes(pid) / 2 ** 20
-    if (directory) {
+  const phases = {
+    sets: async (): Promise<void> => {
+      column.set = await load.pace(pid, [DAY_S], durationMs)
+      await load.pace(pid, [DAY_S, SHORT_S], 1_000 * SHORT_S)
+      column.expiringSet = await load.pace(pid, [DAY_S, SHORT_S], durationMs)
+      column.memory = readResidentBytes(pid) / 2 ** 20
+    },
+    backup: async (): Promise<void> => {
+      if (!directory) return
       const file = join(directory, 'backup.keystore')
       const args = ['backup', file, '--server', `127.0.0.1:${port}`]
       column.backup = await secondsOf(() => runCli('store', args))
       column.backupSize = statSync(file).size / 2 ** 20
-    }
-    column.flush = 1_000 * (await secondsOf(() => load.flush()))
-    await load.pace(pid, [DAY_S], durationMs)
+    },
+    flush: async (): Promise<void> => {
+      column.flush = 1_000 * (await secondsOf(() => load.flush()))
+      await load.pace(pid, [DAY_S], durationMs)
+    },
   }
   await load.pace(pid, [DAY_S], durationMs)
-  column.stall = await longestStall(endpoint, work()).finally(() => load.close())
+  for (const [name, run] of Object.entries(phases)) {
+    const stallMs = await longestStall(endpoint, run())
+    process.stderr.write(`${name}: the longest stall was ${Math.round(stallMs)} ms\n`)
+    column.stall = Math.max(column.stall ?? 0, stallMs)
+  }
+  load.close()
   return column
 }
 

@@ -5,7 +5,6 @@
  *
  *     npm run bench -- member --against DIR
  */
-import { cpus } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Command } from 'commander'
 import { parseCount } from '../src/options/values.ts'
@@ -14,14 +13,13 @@ import { withClient } from '../test/support/items.ts'
 import { placeOf } from '../test/support/other-build.ts'
 import { TestTokenCluster } from '../test/support/token-cluster.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
+import { awaitIdleMachine } from './idle-machine.ts'
 import { say } from './measure.ts'
 import { runCommand } from './run-command.ts'
 import { markdownTable } from './table.ts'
 
 const READY_MS = 300_000
 const PAUSE_MS = 10
-/** The CPU time that the idle clusters may use together. */
-const IDLE_MS_PER_S = 500
 const BATCH_COUNT = 1_000
 
 const flags = new Command('bench member')
@@ -115,17 +113,6 @@ async function measureCrash(cluster: TestTokenCluster): Promise<Result> {
   }
   await cluster.ready(READY_MS)
   return { waitMs: Math.max(...waitsMs), laterWaitMs: Math.max(...waitsMs.slice(1)), readyMs }
-}
-
-/** After a start, the members exchange the use of their items, which would slow the next cluster down. */
-async function awaitIdleMachine(): Promise<void> {
-  const busyMs = (): number => cpus().reduce((sum, { times }) => sum + times.user + times.sys, 0)
-  for (let left = READY_MS / 1_000; left > 0; left--) {
-    const beforeMs = busyMs()
-    await sleep(1_000)
-    if (busyMs() - beforeMs < IDLE_MS_PER_S) return
-  }
-  throw new Error('this machine stays busy: stop its other work')
 }
 
 function describe(timesMs: readonly number[]): string {

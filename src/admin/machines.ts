@@ -19,8 +19,6 @@ import { obstacleToLeaving, toleranceOf, type UnfitMember, unfitAmong } from './
 
 /** Long enough for a dead voter to be replaced. Progress in catching up extends it. */
 const SETTLE_MS = 45_000
-/** The leader does not report how far a snapshot has come, and gigabytes take minutes. */
-const COPY_MS_MAX = 3_600_000
 const LEAVE_MS = 20_000
 /** A member that lacks no more entries than this has the data. */
 const LAG_MAX = 1_000
@@ -151,11 +149,13 @@ export async function awaitSettled(
   const isCopying = (why: string): boolean => why.startsWith('copying')
   const ask = async (): Promise<string | null> => {
     status = await leaderStatus(cluster)
-    const why = whyUnsettled(status, typeof joiner === 'function' ? await joiner() : joiner)
+    const id = typeof joiner === 'function' ? await joiner() : joiner
+    const why = whyUnsettled(status, id)
     const passedMs = clock.monotonicMs() - startMs
-    // Without writes, only the time changes the reason, and so counts as progress.
-    if (why === null || !isCopying(why) || passedMs > COPY_MS_MAX) return why
-    return passedMs < 10_000 ? why : `${why} (${10 * Math.floor(passedMs / 10_000)} s)`
+    // Without writes, the reason would not change while a snapshot of gigabytes arrives.
+    const isAdvancing = status.members.some((each) => each.id === id && each.isCopying)
+    if (why === null || !isCopying(why) || !isAdvancing || passedMs < 10_000) return why
+    return `${why} (${10 * Math.floor(passedMs / 10_000)} s)`
   }
   await waitUntil(cluster, ask, SETTLE_MS, say, isCopying)
   return outlastBurst(cluster, status as ClusterStatus)
@@ -174,9 +174,6 @@ function whyUnsettled(
   const lag = (leading?.lastIndex ?? 0) - (own.lastIndex ?? 0)
   // Its lag grows with every write, which must not count as progress.
   if (!isAnswering(own)) return 'this machine does not answer the others'
-  const isFull = own.conditions?.some(({ code }) => code === 'diskFull')
-  if (isFull && (!own.lastIndex || lag > LAG_MAX))
-    return "this machine has no disk space for the cluster's data: free some, and run the command again"
   if (!own.lastIndex) return `copying the cluster's data, up to write ${leading?.lastIndex}`
   if (lag > LAG_MAX) return `copying the cluster's data: ${lag} writes to go`
   const liveCount = members.filter(isAnswering).length

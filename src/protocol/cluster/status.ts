@@ -141,6 +141,8 @@ const MEMBER_STATUS = {
   alive: orNull(isBoolean),
   /** Approximate size of the entries that the member lacks. Only its leader reports it. */
   lagBytes: optional(orNull(isNumber)),
+  /** Whether it receives or loads a snapshot, and gets further. Only its leader reports it. */
+  isCopying: optional(isBoolean),
   /** The failure domain; absent if unknown or if the cluster is unsharded. */
   zone: optional(isText),
   /** From a load balancer: the server's peer protocol version. */

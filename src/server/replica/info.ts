@@ -213,8 +213,12 @@ function ownStatus({ raft, state, members, conditions }: ReplicaInfoOptions): St
 /** Only a leader knows more about the other servers than their addresses. */
 function peerStatus({ raft, members, io }: ReplicaInfoOptions, id: string): Standing {
   const progress = raft.progressOf(id)
-  const silentMs = progress ? io.clock.monotonicMs() - progress.contactMs : null
+  const nowMs = io.clock.monotonicMs()
+  const silentMs = progress ? nowMs - progress.contactMs : null
+  const isCopying =
+    progress?.state === 'snapshot' && nowMs - progress.snapshotAdvancedMs < SILENT_MS
   return {
+    ...(isCopying && { isCopying }),
     role: id === raft.leaderId ? 'leader' : null,
     term: null,
     lastTerm: null,

@@ -72,7 +72,7 @@ test.each(['are enough', 'include a dead one that is replaced late'])(
 
 test.each([
   ['outlasts a long copy, although nobody writes', undefined, /^joined$/],
-  ['gives up if the disk cannot hold the copy', 1_000_000, /no disk space/],
+  ['gives up if the disk cannot hold the copy', 1_000_000, /copying.*given up/],
 ])('a join %s', async (_, availableBytes, expected) => {
   const site = new ScriptedSite()
   site.settings = { ...SETTINGS, timing: 'shipped', segmentBytes: 1_000_000 }
