@@ -30,6 +30,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/forming',
     'simulation/token/token',
     'simulation/token/follower-leases',
+    'simulation/token/cache-leases',
     'simulation/token/splits',
     'simulation/token/relay',
     'simulation/token/late-answer',
@@ -77,7 +78,12 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   protocols: ['integration/protocol/memcached/text', 'e2e/memcached-tool'],
   http: ['e2e/http/history', 'e2e/metrics'],
   security: ['e2e/auth/newcomer', 'integration/auth/tls', 'e2e/proxy-audit'],
-  operation: ['e2e/serve', 'simulation/diagnosis', 'simulation/backup-and-restore'],
+  operation: [
+    'e2e/serve',
+    'simulation/diagnosis',
+    'simulation/backup-and-restore',
+    'e2e/backup-cache',
+  ],
   deployment: [
     'compat/examples/deploy',
     'compat/kubernetes/chart',
