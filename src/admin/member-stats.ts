@@ -39,7 +39,7 @@ export interface MemberStats {
   readonly keystoreBytes: number | null
   /** Client connections, including that of the query. */
   readonly connections: number | null
-  /** For how many more seconds it waits longer for a silent leader, after a false suspicion; otherwise null. */
+  /** The remaining seconds of its back-off, during which it waits longer for a silent leader; otherwise null. */
   readonly backOffS: number | null
   /** Requests of the clients that are connected to this server. */
   readonly readsPerSecond: number | null

@@ -84,13 +84,13 @@ test('raftcached config and raftcached status show the read mode, and raftcached
   expect(await store('config', 'reads', 'lease')).toBe(lease)
   const client = await TextClient.connect(leader.cport)
   expect(await client?.request('read-mode none\r\n')).toBe(
-    'SERVER_ERROR the read mode is one of quorum, lease',
+    'SERVER_ERROR the read mode is one of quorum, lease, cache-lease',
   )
   client?.close()
 
   await expect(store('config', 'reads', 'local')).rejects.toMatchObject({
     code: 1,
-    stderr: 'raftcached config: the read mode is one of quorum, lease\n',
+    stderr: 'raftcached config: the read mode is one of quorum, lease, cache-lease\n',
   })
   await expect(store('config', 'write', 'lease')).rejects.toMatchObject({
     code: 1,

@@ -201,7 +201,7 @@ function memberFields(): SourceField[] {
   const reported = sourceFields(STATUS, 'MEMBER_STATUS')
   return [
     ...sourceFields(STATUS, 'SERVER_ADDRESS'),
-    ...omit(reported, ['lagBytes', 'zone', 'protocol', 'unjoinedMs', 'access']),
+    ...omit(reported, ['lagBytes', 'zone', 'protocol', 'unjoinedMs', 'access', 'isCopying']),
     {
       name: 'conditions',
       isOptional: false,

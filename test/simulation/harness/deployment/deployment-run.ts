@@ -143,6 +143,8 @@ export class DeploymentRun {
     BREAKAGES[breakage](site, machine)
     await world.runFor(1_500)
     await site.checkServing('the others serve while one machine is broken')
+    // In an idle cluster, only those writes have made the disk hang.
+    if (breakage === 'with a hung disk') await world.runFor(1_500)
     if (VISIBLE_BREAKAGES.includes(breakage)) await this.#checkTolerance()
   }
 
