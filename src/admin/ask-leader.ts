@@ -131,9 +131,12 @@ export async function waitUntil(
   }
 }
 
+/** The reply of versions before 0.9.0 to `cache-lease`. */
+const OLDER_READ_MODES = 'SERVER_ERROR the read mode is one of quorum, lease'
+
 export function whyNotDone([line = '']: string[]): string | null {
   const [word = '', ...why] = line.split(' ')
-  if (errorReplyOf(line)?.kind === 'unknownCommand')
+  if (errorReplyOf(line)?.kind === 'unknownCommand' || line === OLDER_READ_MODES)
     throw new RefusedError('the leader is too old for this: upgrade it first')
   if (word === 'refused') throw new RefusedError(why.join(' '))
   return DONE.includes(word) ? null : why.join(' ')

@@ -142,7 +142,7 @@ class Keys {
     const why = isLocal ? store.whyNoLocalReads : null
     if (why !== null) return call.fail('notRead', why)
     const key = call.parameter
-    const needsNoBarrier = isLocal && !store.delaysLocalRead([key])
+    const needsNoBarrier = isLocal && !store.delaysLocalRead([key], false)
     const items = needsNoBarrier ? store.staleView.itemsFor(key) : itemsNow(store, key, call.client)
     if (items) return this.#answer(call, items)
     whenReadable(store, call.parameter, call.client, (result) => this.#answer(call, result))

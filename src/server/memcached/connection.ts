@@ -440,13 +440,13 @@ export class Connection extends ClientSocket implements Context {
   }
 
   /**
-   * Whether a local read must wait until overdue items have expired, or a listing until the pending
-   * fills are applied. It runs even if that fails.
+   * Whether a local read must wait until overdue items have expired, or a listing until this server
+   * has applied the acknowledged writes. It runs even if that fails.
    */
   #awaitsLocalBarrier(request: Request): boolean {
     // The keys of a very long line are not all decoded yet.
     const keys = request.kind === 'getLocal' && !request.more ? request.keys : null
-    if (this.#localBarrier === null && this.store.delaysLocalRead(keys)) {
+    if (this.#localBarrier === null && this.store.delaysLocalRead(keys, request.kind === 'stats')) {
       this.#localBarrier = 'pending'
       const done = () => {
         if (this.#localBarrier !== 'pending') return

@@ -305,7 +305,10 @@ export class ClientGateway implements ClientStore {
     return this.replica || this.#isChangingShard ? null : this.#options.whyNoReplica()
   }
 
-  delaysLocalRead(keys: readonly string[] | null): boolean {
+  delaysLocalRead(keys: readonly string[] | null, isListing: boolean): boolean {
+    const raft = this.replica?.raft
+    // A follower may not have applied a flush that has been acknowledged.
+    if (isListing && raft?.role === 'follower' && raft.leaderId !== null) return true
     this.replica?.refreshTime()
     return this.replica?.policy.delaysLocal(keys) ?? false
   }

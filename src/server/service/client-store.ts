@@ -71,7 +71,7 @@ export interface ClientStore {
   /** Why this server cannot serve even stale local reads; null if it can. */
   readonly whyNoLocalReads: string | null
   /** Whether even a local read needs a barrier first. @param keys null for a listing. */
-  delaysLocalRead(keys: readonly string[] | null): boolean
+  delaysLocalRead(keys: readonly string[] | null, isListing: boolean): boolean
   /** The reply and the change that a get with these options would produce for `item`. */
   preview(item: KeystoreItem | undefined, options: Options): GetResult
 }

@@ -31,7 +31,7 @@ async function fillCache(port: number): Promise<void> {
   socket.destroy()
 }
 
-/** `afterListing` runs once, when the next pass has listed, so only a later pass can copy its writes. */
+/** `afterListing` runs once, after the second listing from now, so only a later pass can copy its writes. */
 async function prepare(flags: string[] = []) {
   const [from, to] = await Promise.all([startRealMemcached(flags), startRealMemcached()])
   const [source, target, old] = [peerAt(from.port), peerAt(to.port), binaryClient(from.port)]
@@ -55,7 +55,7 @@ async function prepare(flags: string[] = []) {
   const list = source.list.bind(source)
   const listings = vi.spyOn(source, 'list')
   const afterListing = (work: () => Promise<unknown>) =>
-    listings.mockImplementationOnce(async (...args) => {
+    listings.mockImplementationOnce(list).mockImplementationOnce(async (...args) => {
       await list(...args)
       await work()
     })
@@ -66,7 +66,8 @@ test.each([
   { flags: [], isWatched: true },
   { flags: ['-W'], isWatched: false },
 ])('every kind of write is copied, with the flags $flags', async ({ flags, isWatched }) => {
-  const { target, transfer, listings, afterListing, old, fresh } = await prepare(flags)
+  const { source, target, transfer, listings, afterListing, old, fresh } = await prepare(flags)
+  const keyLists = vi.spyOn(source, 'listKeys')
   const odd = 's:new \xff%41'
   afterListing(async () => {
     for (const key of ['s:new', odd, 's:changed', 'p:new']) await old.set(key, 'b')
@@ -74,12 +75,20 @@ test.each([
     await old.touch('s:touched', 6_000)
   })
   await transfer.converge()
-  expect(listings.mock.calls.length === 1).toBe(isWatched)
+  expect(listings.mock.calls.length === 2 && keyLists.mock.calls.length > 0).toBe(isWatched)
   const keys = ['s:same', 's:new', odd, 's:changed', 's:deleted', 'p:new']
   expect(await Promise.all(keys.map(fresh.get))).toEqual(['a', 'b', 'b', 'b', null, null])
   const [touched] = await target.ask([{ kind: 'inspect', key: 's:touched' }])
   expect(touched?.secondsLeft).toBeGreaterThan(5_000)
   expect(transfer.keyCount).toBe(5)
+})
+
+test('a key from before the watch is copied although one listing misses that key', async () => {
+  const { transfer, listings, old, fresh } = await prepare()
+  await old.set('s:missed', 'b')
+  listings.mockResolvedValueOnce()
+  await transfer.converge()
+  expect(await fresh.get('s:missed')).toBe('b')
 })
 
 test('a pass that fails does not forget the reported keys', async () => {

@@ -236,6 +236,21 @@ describe('a flush', () => {
     expect(steps).not.toHaveBeenCalled()
   })
 
+  test.each(['lru_crawler metadump all', 'stats cachedump 1 0'])(
+    'is followed by no flushed key in %s at a follower that lags',
+    async (request) => {
+      const scenario = await started()
+      await store(scenario, keys('page:', 10))
+      const [leader, follower] = [leaderOf(scenario), followerOf(scenario)]
+      await scenario.cluster.pass(500)
+      scenario.cluster.network.slowLinks.set(`${leader.host.name}>${follower.host.name}`, 100)
+      expect(await scenario.connect(leader).ask('flush_all\r\n')).toBe('OK\r\n')
+      expect(await scenario.connect(follower).ask(`${request}\r\n`, 'END\r\n')).not.toContain(
+        'page',
+      )
+    },
+  )
+
   test('takes steps beside older members', async () => {
     const scenario = await withOlderMembers()
     await store(scenario, pages)

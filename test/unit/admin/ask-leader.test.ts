@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { changeAllShards } from '../../../src/admin/ask-leader.ts'
+import { changeAllShards, whyNotDone } from '../../../src/admin/ask-leader.ts'
 import { FakeCluster } from '../../support/client/fake-cluster.ts'
 
 /** The reply to `status` for shards of one server each, by port. */
@@ -43,4 +43,9 @@ test('a setting reaches a shard that the load balancer does not list yet', async
   await fake.run(changeAllShards(cluster, 'read-mode lease', 1_000, () => {}))
   const changes = servers.map(({ requests }) => requests.filter((line) => line !== 'status'))
   expect(changes).toEqual(Array(3).fill(['read-mode lease']))
+})
+
+test('an older leader that does not know cache-lease is told apart from a pending change', () => {
+  const reply = 'SERVER_ERROR the read mode is one of quorum, lease'
+  expect(() => whyNotDone([reply])).toThrow('too old for this: upgrade it first')
 })
