@@ -72,7 +72,8 @@ describe('a silent leader', () => {
     ['the end of the long leases', LEASE, CACHE_LEASE],
   ])('gets the long promise until %s is committed', (_, before, after) => {
     const cluster = settled(before)
-    cluster.run(`config 1 ${after}`, 'deliver 1->2', 'deliver 1->3', 'cut 1')
+    cluster.run(`config 1 ${after}`, 'deliver 1->2', 'deliver 1->3')
+    cluster.run('tick 1 50', 'deliver 1->2', 'deliver 1->3', 'cut 1')
     expect(electionMs(cluster)).toBeGreaterThanOrEqual(PATIENT_MS)
   })
 
@@ -130,6 +131,7 @@ describe('the back-off', () => {
 
   test.each<[string, (cluster: Scenario) => unknown]>([
     ['a long cut', (cluster) => [cluster.run('cut 1'), cluster.pass(1_400), cluster.run('heal')]],
+    ['a long cut of a follower', (cluster) => cutFollower(cluster, 1_400)],
     ['a crash', (cluster) => [cluster.run('stop 1'), cluster.pass(300), cluster.run('start 1')]],
     ['a transfer', (cluster) => cluster.run('handover 1', 'deliver')],
     ["a restart's first pause", (cluster) => restartAndPause(cluster)],
@@ -142,10 +144,14 @@ describe('the back-off', () => {
   })
 
   function restartAndPause(cluster: Scenario): void {
-    cluster.run('restart 3')
+    cluster.run('restart 3', 'propose 1 x')
     cluster.pass(200)
+    cutFollower(cluster, 300)
+  }
+
+  function cutFollower(cluster: Scenario, ms: number): void {
     cluster.run('cut 3')
-    cluster.pass(300)
+    cluster.pass(ms)
     cluster.run('heal')
   }
 
