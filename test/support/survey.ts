@@ -23,6 +23,6 @@ export function surveyOf(
       for (const key of keys) onItem({ key, expiresS, accessedS: 0, casUnique: '1', bytes: 100 })
     },
   }
-  const io = { random: { float: () => 0.999 } }
+  const io = { clock: { monotonicMs: () => 0 }, random: { float: () => 0.999 } }
   return survey(io as Io, [peer as unknown as Peer], configured)
 }

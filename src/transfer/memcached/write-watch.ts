@@ -27,7 +27,7 @@ export function watchedShare(copiedCount: number, itemCount: number): number {
   return (COST.fixed + COST.perKey * copiedCount) / itemCount
 }
 
-export interface WatchOptions {
+export interface WriteWatchOptions {
   readonly io: Io
   readonly connect: () => Promise<MemcachedLink>
   readonly includes: (key: string) => boolean
@@ -36,7 +36,7 @@ export interface WatchOptions {
 }
 
 export class WriteWatch {
-  readonly #options: WatchOptions
+  readonly #options: WriteWatchOptions
   readonly #links: MemcachedLink[] = []
   readonly #markerPrefix: string
   #sentMarker = 0
@@ -46,13 +46,13 @@ export class WriteWatch {
   #droppedCount = 0
   #isOpen = true
 
-  private constructor(options: WatchOptions) {
+  private constructor(options: WriteWatchOptions) {
     this.#options = options
     this.#markerPrefix = `raftcached-marker-${options.io.random.hex(8)}-`
   }
 
   /** @returns null if memcached cannot be watched, as with `-W`. */
-  static async open(options: WatchOptions): Promise<WriteWatch | null> {
+  static async open(options: WriteWatchOptions): Promise<WriteWatch | null> {
     const watch = new WriteWatch(options)
     if (await watch.#start().catch(() => false)) return watch
     watch.close()
