@@ -307,8 +307,9 @@ export class ClientGateway implements ClientStore {
 
   delaysLocalRead(keys: readonly string[] | null, isListing: boolean): boolean {
     const raft = this.replica?.raft
-    // A follower may not have applied a flush that has been acknowledged.
-    if (isListing && raft?.role === 'follower' && raft.leaderId !== null) return true
+    // A follower may not have applied an acknowledged flush. With a stalled disk, waiting would not help.
+    const follows = raft?.role === 'follower' && raft.leaderId !== null
+    if (isListing && follows && this.replica?.policy.mayPin) return true
     this.replica?.refreshTime()
     return this.replica?.policy.delaysLocal(keys) ?? false
   }
