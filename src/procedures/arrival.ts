@@ -4,7 +4,6 @@ import { explain } from '../admin/explain.ts'
 import { pauseText } from '../admin/format.ts'
 import { listenerText } from '../io/listen-points.ts'
 import { STAGED_SOCKET } from '../options/service-paths.ts'
-import { describeClientSettings } from '../protocol/client-settings.ts'
 import type { EvictionLists } from '../protocol/cluster/eviction-settings.ts'
 import {
   describeList,
@@ -14,7 +13,8 @@ import {
   prefixesOf,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { Token } from '../protocol/cluster/token.ts'
-import { softwareOfPrefix } from '../protocol/known-keys.ts'
+import { describeClientSettings } from '../protocol/programs/client-settings.ts'
+import { softwareOfPrefix } from '../protocol/programs/known-keys.ts'
 import { counted, shellWord } from '../protocol/words.ts'
 import type { GivenAddress } from '../server/discovery/token/peer-address.ts'
 import { mayServe } from '../server/log/directory-marks.ts'

@@ -7,15 +7,15 @@ import type { TypedLists } from '../options/prefixes.ts'
 import { prefixWarnings, wordsWithPrefixes } from '../options/prefixes.ts'
 import { variableOf } from '../options/table.ts'
 import { variableWarnings } from '../options/variable-warnings.ts'
-import { describeClientSettings } from '../protocol/client-settings.ts'
 import {
   formsOf,
   LIST_NAMES,
   prefixesIn,
   prefixesOf,
 } from '../protocol/cluster/eviction-settings.ts'
-import { softwareOfPrefix } from '../protocol/known-keys.ts'
 import { printableMessage } from '../protocol/printable.ts'
+import { describeClientSettings } from '../protocol/programs/client-settings.ts'
+import { softwareOfPrefix } from '../protocol/programs/known-keys.ts'
 import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { smallItemsWarning } from '../server/limits/small-items.ts'

@@ -16,7 +16,7 @@ import {
   withoutPrefixes,
 } from '../protocol/cluster/eviction-settings.ts'
 import { escapeKey } from '../protocol/escaped-key.ts'
-import { logoutIndexesOf } from '../protocol/logout-indexes.ts'
+import { logoutIndexesOf } from '../protocol/programs/logout-indexes.ts'
 import { ClusterPeer } from '../transfer/memcached/peer.ts'
 import type { ChosenLists } from '../transfer/memcached/recommendation.ts'
 import { accessByToken } from './membership.ts'

@@ -3,9 +3,9 @@
  * shards log the newest version that they see, in gossip or before they import items.
  */
 import { escapeKey, unescapeKey } from '../escaped-key.ts'
-import { FORM_RULE, KeyForm } from '../key-forms.ts'
 import { bytesOf, textOf } from '../latin1.ts'
 import { printableMessage } from '../printable.ts'
+import { FORM_RULE, KeyForm } from '../programs/key-forms.ts'
 import { shellWord } from '../words.ts'
 import { isCount, isText, optional, type Shaped } from './shape.ts'
 import { SINCE } from './versions.ts'

@@ -3,16 +3,15 @@
  * settings that protect them. Pure.
  */
 import { escapeKey, unescapeKey } from '../escaped-key.ts'
-import { KeyForm } from '../key-forms.ts'
 import {
-  KEY_PATTERNS,
   type KeyUse,
   type KnownKey,
+  lockPrefixesOf,
   lockSuffixesOf,
   recognizePrefix,
-} from '../known-keys.ts'
-import { logoutIndexesOf } from '../logout-indexes.ts'
-import { companionsOf } from '../session-values.ts'
+} from '../programs/known-keys.ts'
+import { logoutIndexesOf } from '../programs/logout-indexes.ts'
+import { withCompanions } from '../programs/session-values.ts'
 import { listed } from '../words.ts'
 import {
   coversPrefix,
@@ -168,21 +167,6 @@ export function commandsFor(edits: readonly (readonly [string, PrefixList])[]): 
 
 function entryOf({ prefix, form }: KnownKey): string {
   return form ?? prefix
-}
-
-/** The form of some sessions, and the forms that have to be kept with it. */
-export function withCompanions(text: string): string[] {
-  const form = KeyForm.parse(text)
-  return form ? [form, ...companionsOf(form)].map((each) => each.text) : []
-}
-
-/** The prefixes of session locks that keeping these sessions would keep too. */
-export function lockPrefixesOf({ software, prefix }: KnownKey): string[] {
-  const own = KEY_PATTERNS.filter((pattern) => pattern.software === software)
-  const start = own.find(({ marker }) => prefix.endsWith(marker))?.marker
-  return own
-    .filter(({ use, marker }) => use === 'sessionLock' && start && marker.startsWith(start))
-    .map(({ marker }) => prefix + marker.slice(start?.length))
 }
 
 function missingIn(list: PrefixList, prefixes: readonly string[]): PrefixList {

@@ -14,7 +14,7 @@ import {
 } from '../../protocol/cluster/eviction-settings.ts'
 import { ALL_HASHES, HASHES, type HashRange } from '../../protocol/cluster/hash-ranges.ts'
 import { type Victim, VictimPosition } from '../../protocol/commands/removal-lines.ts'
-import type { KnownKey } from '../../protocol/known-keys.ts'
+import type { KnownKey } from '../../protocol/programs/known-keys.ts'
 import { Arena } from './arena.ts'
 import { Evictable, type EvictionRule } from './evictable.ts'
 import { isExpired } from './expiry.ts'

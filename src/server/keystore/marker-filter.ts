@@ -6,7 +6,7 @@
  * A shorter marker begins its key, as does the first sample.
  */
 import { violated } from '../../protocol/invariant.ts'
-import { KEY_PATTERNS } from '../../protocol/known-keys.ts'
+import { KEY_PATTERNS } from '../../protocol/programs/known-keys.ts'
 import type { ItemKey } from './item-key.ts'
 
 const SAMPLE_BYTES = 4

@@ -3,9 +3,9 @@
 import { StoreError } from '../../client/errors.ts'
 import { type Io, sleep } from '../../io/io.ts'
 import { listsIn } from '../../protocol/cluster/eviction-settings.ts'
-import { recognizeKey } from '../../protocol/known-keys.ts'
 import { textOf } from '../../protocol/latin1.ts'
-import { mayBeSession } from '../../protocol/possible-sessions.ts'
+import { recognizeKey } from '../../protocol/programs/known-keys.ts'
+import { mayBeSession } from '../../protocol/programs/possible-sessions.ts'
 import { counted } from '../../protocol/words.ts'
 import { InterruptedError } from '../errors.ts'
 import {

@@ -23,12 +23,17 @@ import {
   unionOf,
   whyNoPrefixList,
 } from '../../protocol/cluster/eviction-settings.ts'
-import { lockPrefixesOf, withCompanions } from '../../protocol/cluster/unprotected-keys.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
-import { KeyForm } from '../../protocol/key-forms.ts'
-import { lockSuffixesOf, needsKeeping, recognizePrefix } from '../../protocol/known-keys.ts'
 import { textOf } from '../../protocol/latin1.ts'
-import { type LogoutIndex, logoutIndexesOf } from '../../protocol/logout-indexes.ts'
+import { KeyForm } from '../../protocol/programs/key-forms.ts'
+import {
+  lockPrefixesOf,
+  lockSuffixesOf,
+  needsKeeping,
+  recognizePrefix,
+} from '../../protocol/programs/known-keys.ts'
+import { type LogoutIndex, logoutIndexesOf } from '../../protocol/programs/logout-indexes.ts'
+import { withCompanions } from '../../protocol/programs/session-values.ts'
 import { counted, listed } from '../../protocol/words.ts'
 import { EvictionRule } from '../../server/keystore/evictable.ts'
 import type { SurveyedPrefix } from './key-groups.ts'

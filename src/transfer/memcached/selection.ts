@@ -8,9 +8,13 @@ import {
   listsIn,
   prefixesOf,
 } from '../../protocol/cluster/eviction-settings.ts'
-import { logoutIndexesOf } from '../../protocol/logout-indexes.ts'
 import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
-import { isKnownCache, isSessionLock, mustSurvive } from '../../protocol/possible-sessions.ts'
+import { logoutIndexesOf } from '../../protocol/programs/logout-indexes.ts'
+import {
+  isKnownCache,
+  isSessionLock,
+  mustSurvive,
+} from '../../protocol/programs/possible-sessions.ts'
 import { EvictionRule, possibleSessionsUnder } from '../../server/keystore/evictable.ts'
 
 export interface Selection {

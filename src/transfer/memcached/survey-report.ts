@@ -1,6 +1,7 @@
 /** What the dry run and the takeover print about memcached's keys. Pure. */
-import { withCompanions } from '../../protocol/cluster/unprotected-keys.ts'
+
 import { textOf } from '../../protocol/latin1.ts'
+import { withCompanions } from '../../protocol/programs/session-values.ts'
 import { counted, sizeText } from '../../protocol/words.ts'
 import type { SurveyedPrefix } from './key-groups.ts'
 import type { Fate, Recommendation } from './recommendation.ts'

@@ -6,17 +6,17 @@
  */
 import type { Io } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
-import type { KeyForm } from '../../protocol/key-forms.ts'
-import type { LogoutIndex } from '../../protocol/logout-indexes.ts'
 import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
-import { type RecognizedSession, recognizeSession } from '../../protocol/session-values.ts'
+import type { KeyForm } from '../../protocol/programs/key-forms.ts'
+import { shapesOf } from '../../protocol/programs/key-shapes.ts'
+import type { LogoutIndex } from '../../protocol/programs/logout-indexes.ts'
+import { type RecognizedSession, recognizeSession } from '../../protocol/programs/session-values.ts'
 import {
   type FormCandidate,
   KeyGroups,
   type SampledKey,
   type SurveyedPrefix,
 } from './key-groups.ts'
-import { shapesOf } from './key-shapes.ts'
 import type { Peer } from './peer.ts'
 
 const LISTINGS_MAX = 3

@@ -1,7 +1,7 @@
 /** The machines and the users of one column of the table. */
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { CLIENT_SETTINGS } from '../../../src/protocol/client-settings.ts'
+import { CLIENT_SETTINGS } from '../../../src/protocol/programs/client-settings.ts'
 import { BridgedMachine } from '../package/bridged-machine.ts'
 import type { Container } from '../package/container.ts'
 import { Bridge } from '../package/network.ts'

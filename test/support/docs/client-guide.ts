@@ -1,5 +1,5 @@
 /** Writes the table of client settings into the examples of docs/guides/connect-a-client.md. */
-import { CLIENT_SETTINGS } from '../../../src/protocol/client-settings.ts'
+import { CLIENT_SETTINGS } from '../../../src/protocol/programs/client-settings.ts'
 
 /** A program's lines follow the comment `Timeouts for NAME`, up to a blank or less indented line. */
 export function withClientSettings(guide: string): string {

@@ -12,7 +12,7 @@
  */
 import { parseCommand } from '../../../protocol/commands/commands.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
-import { mustSurvive } from '../../../protocol/possible-sessions.ts'
+import { mustSurvive } from '../../../protocol/programs/possible-sessions.ts'
 import type { AppliedState } from '../../keystore/applied-state.ts'
 import { isExpired } from '../../keystore/expiry.ts'
 import { itemBytes } from '../../keystore/item-store.ts'

@@ -14,7 +14,7 @@ import {
   type Victim,
 } from '../../../protocol/commands/removal-lines.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
-import { mustSurvive } from '../../../protocol/possible-sessions.ts'
+import { mustSurvive } from '../../../protocol/programs/possible-sessions.ts'
 import type { AppliedState } from '../../keystore/applied-state.ts'
 import { isExpired } from '../../keystore/expiry.ts'
 import { BUCKETS, bucketOf } from '../../keystore/expiry-bounds.ts'

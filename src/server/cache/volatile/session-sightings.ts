@@ -4,7 +4,7 @@
  * Only a few of the writes are examined. Each shape of key has a turn of its own, so that many cached
  * items do not hide a few sessions.
  */
-import { recognizeSession } from '../../../protocol/session-values.ts'
+import { recognizeSession } from '../../../protocol/programs/session-values.ts'
 import type { Evictable } from '../../keystore/evictable.ts'
 
 const SKIPPED_COUNT = 63

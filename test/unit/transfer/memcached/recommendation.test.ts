@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { mayBeSession } from '../../../../src/protocol/possible-sessions.ts'
+import { mayBeSession } from '../../../../src/protocol/programs/possible-sessions.ts'
 import {
   type ChosenLists,
   modeFlagsOf,

@@ -1,8 +1,12 @@
 import { expect, test } from 'vitest'
-import { KEY_PATTERNS, recognizeKey, softwareOfPrefix } from '../../../src/protocol/known-keys.ts'
-import { ItemKey } from '../../../src/server/keystore/item-key.ts'
-import { mayHaveMarker } from '../../../src/server/keystore/marker-filter.ts'
-import { readPage } from '../../support/docs/pages.ts'
+import {
+  KEY_PATTERNS,
+  recognizeKey,
+  softwareOfPrefix,
+} from '../../../../src/protocol/programs/known-keys.ts'
+import { ItemKey } from '../../../../src/server/keystore/item-key.ts'
+import { mayHaveMarker } from '../../../../src/server/keystore/marker-filter.ts'
+import { readPage } from '../../../support/docs/pages.ts'
 
 const ID = 'k3v9x0q2m7c1z8b4n6t5r0w2y9u1e7as'
 const HEX = '5d1c7a90be34f6028c9e1b7d4a3f6082'

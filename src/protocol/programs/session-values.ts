@@ -109,9 +109,15 @@ export function formOf(prefix: string, alphabet: Alphabet, idLength: number): Ke
 }
 
 /** The forms of the other keys without which these sessions are invalid, or have no backup. */
-export function companionsOf({ prefix, alphabet, idLength }: KeyForm): KeyForm[] {
+function companionsOf({ prefix, alphabet, idLength }: KeyForm): KeyForm[] {
   if (alphabet !== 'tomcat' || /^(bak|validity):/.test(prefix)) return []
   return [`validity:${prefix}`, `bak:${prefix}`, `bak:${prefix}validity:${prefix}`].flatMap(
     (each) => formOf(each, alphabet, idLength) ?? [],
   )
+}
+
+/** The form of some sessions, and the forms that have to be kept with it. */
+export function withCompanions(text: string): string[] {
+  const form = KeyForm.parse(text)
+  return form ? [form, ...companionsOf(form)].map((each) => each.text) : []
 }

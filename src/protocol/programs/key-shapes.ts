@@ -3,8 +3,8 @@
  *
  * An alphabet that is too narrow would miss later sessions, so a form is as wide as its keys leave possible.
  */
-import type { Alphabet, KeyForm } from '../../protocol/key-forms.ts'
-import { formOf, TOMCAT_KEY } from '../../protocol/session-values.ts'
+import type { Alphabet, KeyForm } from './key-forms.ts'
+import { formOf, TOMCAT_KEY } from './session-values.ts'
 
 const ID_LENGTH_MIN = 20
 const OUTLINES: readonly (readonly [Alphabet, RegExp])[] = [

@@ -128,6 +128,15 @@ export function needsKeeping({ use }: KnownKey): boolean {
   return use !== 'sessionLock' && use !== 'lock' && use !== 'cachedSession'
 }
 
+/** The prefixes of session locks that keeping these sessions would keep too. */
+export function lockPrefixesOf({ software, prefix }: KnownKey): string[] {
+  const own = KEY_PATTERNS.filter((pattern) => pattern.software === software)
+  const start = own.find(({ marker }) => prefix.endsWith(marker))?.marker
+  return own
+    .filter(({ use, marker }) => use === 'sessionLock' && start && marker.startsWith(start))
+    .map(({ marker }) => prefix + marker.slice(start?.length))
+}
+
 /** The suffixes of the session locks that keeping these sessions would keep too. */
 export function lockSuffixesOf({ software, use }: KnownKey): string[] {
   return software === 'CodeIgniter' && use === 'session' ? [':lock'] : []
