@@ -27,7 +27,7 @@ import { accessOf } from './differences.ts'
 import { describeAgo, describeLag, describeSpan, secondsText, shortSizeText } from './format.ts'
 import { connectionsOf, isDiskFull, isDiskLow, mayBeStuck } from './gauges.ts'
 import { memberConditions, processConditions } from './legacy-status.ts'
-import { memoryProblems, volatileSessions } from './memory-problems.ts'
+import { memoryProblems, unkeptSessions } from './memory-problems.ts'
 import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
 import { isUnresponsive, type Observation, ownStatusOf, whyOffline } from './observation.ts'
 import {
@@ -96,7 +96,7 @@ export function diagnose(observation: Observation): Problem[] {
     ...openPorts(observation),
     ...shards.flatMap(twoVoters),
     ...shards.flatMap(oneDisk),
-    ...volatileSessions(observation, shards),
+    ...unkeptSessions(observation, shards),
   ]
     .filter(({ code }) => code !== 'serverUnreachable' || !whyOffline(observation))
     .map((draft) => renderProblem(draft, kind))

@@ -76,18 +76,25 @@ function memoryRemedyFor({ cache }: MemberStats): Details {
   return cache === null ? {} : EVICT_KEPT
 }
 
-export function volatileSessions(
+/** Without cache mode, a flush removes kept keys too, so nothing has promised that sessions survive one. */
+export function unkeptSessions(
   observation: Observation,
   shards: readonly ObservedShard[],
 ): ProblemDraft[] {
   const unprotected = unprotectedOf(observation, shards)
-  const isAtRisk = unprotected?.isVolatile && unprotected.found.some(({ use }) => use === 'session')
-  const advice = isAtRisk ? keepAdviceFor(unprotected) : null
+  if (!unprotected?.found.some(({ use }) => use === 'session')) return []
+  const isCacheMode = shards.some(({ members }) => members.some(hasCacheMode))
+  const advice = (unprotected.isVolatile || isCacheMode) && keepAdviceFor(unprotected)
   if (!advice) return []
   const { text, commands } = advice
-  const withoutCommand = {
-    advice:
-      'A short prefix can cover many. With --persist-sessions in place of --volatile-cache, new sessions survive restarts.',
-  }
-  return [problem('sessionsVolatile', text, commands.length > 0 ? { commands } : withoutCommand)]
+  const code = unprotected.isVolatile ? 'sessionsVolatile' : 'sessionsNotKept'
+  if (commands.length > 0) return [problem(code, text, { commands })]
+  const fallback = unprotected.isVolatile
+    ? ' With --persist-sessions in place of --volatile-cache, new sessions survive restarts.'
+    : ''
+  return [problem(code, text, { advice: `A short prefix can cover many.${fallback}` })]
+}
+
+function hasCacheMode({ cache }: MemberStats): boolean {
+  return cache === 'cacheMode' || cache === 'persistSessions'
 }

@@ -46,8 +46,10 @@ export function logProblems(
   const logged = new Map<string, Problem>()
   let last = new Map<string, Problem>()
   const run = (): void => {
-    // The replica logs that warning itself, marked as one that names keys.
-    const problems = check()?.filter(({ code }) => code !== 'sessionsVolatile')
+    // The replica logs those warnings itself, and marks them as naming keys.
+    const problems = check()?.filter(
+      ({ code }) => code !== 'sessionsVolatile' && code !== 'sessionsNotKept',
+    )
     if (!problems) return
     const now = new Map(problems.map((each) => [`${each.code} ${each.server} ${each.shard}`, each]))
     const appeared = [...now].filter(([key]) => last.has(key) && !logged.has(key))

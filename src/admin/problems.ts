@@ -436,6 +436,11 @@ const DEFINITIONS = {
     summary: 'The next restart would lose sessions',
     advice: 'Keep those keys, which deletes nothing.',
   },
+  sessionsNotKept: {
+    ...ADVISORY,
+    summary: 'The next flush would remove sessions',
+    advice: 'Keep those keys, which deletes nothing.',
+  },
   keptEvicted: {
     ...ADVISORY,
     summary: 'The least used kept items are being evicted',

@@ -4,7 +4,9 @@ import { observe } from '../../src/admin/observe.ts'
 import { overviewOf } from '../../src/admin/overview.ts'
 import { verdictOf } from '../../src/http/dashboard/verdict.ts'
 import { shardOfKey } from '../../src/protocol/cluster/shard-map.ts'
-import { configure, keys, started, store } from './harness/clusters/cache-mode.ts'
+import { unprotectedIn } from '../../src/server/keystore/merged-items.ts'
+import { digestsUnder, programOf, sessionsOf } from '../support/session-samples.ts'
+import { configure, followerOf, keys, started, store } from './harness/clusters/cache-mode.ts'
 import { CLIENT_PORT } from './harness/clusters/processes.ts'
 import type { SmallCluster } from './harness/clusters/small-cluster.ts'
 import { startVolatile } from './harness/clusters/volatile-server.ts'
@@ -44,7 +46,7 @@ test('reports the keys of all shards in one list, logs them once, and stops when
   await cluster.pass(1_000) // a fill is acknowledged before it is applied
   const command = `raftcached config keep --add ${DJANGO} rlflx:`
   const { problems, differences, page } = await look()
-  expect(problems).toEqual([])
+  expect(problems).toMatchObject([{ code: 'sessionsNotKept', commands: [command] }])
   expect(differences.map(({ commands }) => commands?.[0])).toEqual([command])
   expect(page).toContain(command)
 
@@ -59,6 +61,29 @@ test('reports the keys of all shards in one list, logs them once, and stops when
   await cluster.pass(6_000)
   expect((await look()).differences).toEqual([])
   expect(log.filter((line) => line.includes('no longer'))).toHaveLength(cluster.servers.length)
+})
+
+test('a cluster reports the sessions that only their values reveal, and every member knows them', async () => {
+  const scenario = await started(1)
+  const { cluster } = scenario
+  const { look } = watch(cluster)
+  const pages = digestsUnder('', 16, 20).map((key) => [key, 'p'.repeat(100)])
+  const sessions = Object.entries(sessionsOf(programOf('{hex:32}'), 70))
+  const connection = scenario.connect(followerOf(scenario))
+  for (const [key, value] of [...pages, ...sessions])
+    expect(await connection.ask(set(key, value), 'STORED\r\n')).toBe('STORED\r\n')
+  const warning = {
+    code: 'sessionsNotKept',
+    commands: ["raftcached config keep-id --add '{hex:32}'"],
+  }
+  await cluster.pass(1_000)
+  expect((await look()).problems).toMatchObject([warning])
+  for (const { replica } of cluster.servers)
+    expect(unprotectedIn(replica.state).found).toMatchObject([{ form: '{hex:32}' }])
+
+  await configure(cluster, 'eviction keep-id {hex:32}')
+  await cluster.pass(1_000)
+  expect((await look()).problems).toEqual([])
 })
 
 test('reports sessions in a volatile cache, also after a flush, until a restart keeps them', async () => {

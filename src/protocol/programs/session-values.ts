@@ -16,7 +16,7 @@ import { type Alphabet, KeyForm } from './key-forms.ts'
 import { LARAVEL_ID, SESSION_NAME } from './possible-sessions.ts'
 
 /** Only so much of a value is examined. */
-const EXAMINED_BYTES = 64 * 1024
+export const EXAMINED_BYTES = 64 * 1024
 
 interface SessionPattern {
   readonly software: string

@@ -14,10 +14,12 @@ import type { KeyForm } from '../../protocol/programs/key-forms.ts'
 import { type KnownKey, needsKeeping, recognizeKey } from '../../protocol/programs/known-keys.ts'
 import { logoutIndexOf } from '../../protocol/programs/logout-indexes.ts'
 import { mustSurvive } from '../../protocol/programs/possible-sessions.ts'
+import { recognizeSession } from '../../protocol/programs/session-values.ts'
 import { EvictionPolicy, type PastUse } from './eviction-policy.ts'
 import { PINNED } from './item.ts'
 import { ItemKey } from './item-key.ts'
 import { mayHaveMarker } from './marker-filter.ts'
+import { SessionSightings } from './session-sightings.ts'
 
 /** Limits the cost of each key and the length of the reports; `keep` could hold no more. */
 const RECOGNIZED_MAX = 32
@@ -80,6 +82,7 @@ export class Evictable {
   readonly unprotected: KnownKey[]
   /** Keys with these prefixes need not be recognized again. */
   readonly #recognized: string[]
+  readonly #sightings = new SessionSightings()
 
   /** @param unprotected What was found earlier under the same lists. */
   constructor(lists: EvictionLists, unprotected: readonly KnownKey[] = []) {
@@ -153,10 +156,16 @@ export class Evictable {
     this.policy.clear()
   }
 
-  /** Reports an evictable session that its value has revealed. */
-  addUnprotected(session: KnownKey): void {
-    const isNew = this.unprotected.every(({ form }) => form !== session.form)
-    if (isNew && this.unprotected.length < RECOGNIZED_MAX) this.unprotected.push(session)
+  /** Call for each evictable item that is stored. Reports the sessions that their values reveal. */
+  noteValue(key: ItemKey, bytes: Buffer, start: number, end: number): void {
+    if (!this.#sightings.isDue(key, end - start)) return
+    const text = key.toString()
+    if (this.unprotected.length >= RECOGNIZED_MAX || !this.isPossibleSession(text)) return
+    const session = recognizeKey(text) ? null : recognizeSession(text, bytes.subarray(start, end))
+    if (!session?.form) return
+    const { prefix, text: form } = session.form
+    if (this.unprotected.every((known) => known.form !== form))
+      this.unprotected.push({ software: session.software, use: 'session', prefix, form })
   }
 
   #recognize(key: ItemKey): void {

@@ -662,6 +662,7 @@ export class ItemStore {
       this.#evictable.noteKey(key)
       const after = this.#evictable.rule.allows(key, fields.marks) ? size + INDEX_BYTES : 0
       this.#evictable.change(key, this.#evictableBytesAt(before), after)
+      if (after > 0) this.#evictable.noteValue(key, value, start, end)
     }
     if (mayRewrite && this.#arena.mayRewrite(before, key.length, end - start)) {
       if (this.#arena.expiresAtMs(before) !== 0) this.#expiringCount--

@@ -52,7 +52,6 @@ import type { LastResort } from '../eviction/last-resort.ts'
 import type { Reclaimer } from '../eviction/reclaimer.ts'
 import { DeferredWrites } from './deferred-writes.ts'
 import { ListChange } from './list-change.ts'
-import { SessionSightings } from './session-sightings.ts'
 import { Transit } from './transit.ts'
 import { type DiskSpace, VolatileMemory } from './volatile-memory.ts'
 
@@ -95,7 +94,6 @@ export class VolatileCache {
   readonly #memory: VolatileMemory
   readonly #deferred = new DeferredWrites()
   readonly #plain = new PlainCommand()
-  readonly #sightings = new SessionSightings()
   readonly #options: VolatileCacheOptions
   /** What this cache has last seen of the logged state machine. */
   #config: Config | null = null
@@ -234,10 +232,6 @@ export class VolatileCache {
     if (!this.machineFor(key) || (command && this.#mayTakeLock(command, once))) return false
     if (this.listChange.claims(key)) return false
     if (state.persistsSessions && logged.items.evictable?.isPossibleSession(key)) return false
-    if (!state.persistsSessions && this.#sightings.isDue(key, line.length)) {
-      const value = command?.value ?? line.subarray(plain.valueStart, plain.valueEnd)
-      this.#sightings.examine(key, value, this.machine.items.evictable)
-    }
     const isAllApplied = logged.appliedIndex === this.#options.raft.log.lastIndex
     return isAllApplied || !unapplied.hasAny([hashOf(key)])
   }
