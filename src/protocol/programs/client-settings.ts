@@ -69,6 +69,7 @@ export const CLIENT_SETTINGS: readonly ClientSettings[] = [
       '}',
     ],
   },
+  { software: 'Roundcube', place: 'config.inc.php', lines: ["$config['memcache_timeout'] = 6;"] },
   { software: 'express-session', place: 'the options of connect-memcached', lines: NODE_OPTIONS },
   { software: 'rate-limiter-flexible', place: 'the options of its client', lines: NODE_OPTIONS },
 ]

@@ -3,7 +3,8 @@
  * Keys are latin1 strings.
  *
  * The patterns hold for each serializer of the software. They lie near the beginning of a value where
- * that is possible, because FastLZ, with which PHP compresses larger values, leaves the beginning as it is.
+ * that is possible: we inflate only the beginning of a compressed value, and FastLZ, with which PHP's
+ * extension memcached compresses larger values, leaves the beginning as it is.
  *
  * Sources:
  * - Laravel: Session/Store.php
@@ -12,11 +13,19 @@
  * - Tomcat: TranscoderService.java and SessionIdFormat.java of memcached-session-manager
  * - LemonLDAP::NG: Common/Session.pm, on top of Apache::Session
  */
+import { constants, unzipSync } from 'node:zlib'
 import { type Alphabet, KeyForm } from './key-forms.ts'
 import { LARAVEL_ID, SESSION_NAME } from './possible-sessions.ts'
 
 /** Only so much of a value is examined. */
 export const EXAMINED_BYTES = 64 * 1024
+
+/** Only so much of a compressed value is inflated. Deflate's highest ratio makes 2 MiB of that. */
+const INFLATED_INPUT_BYTES = 2 * 1024
+/** PHP's extension memcached puts four bytes of length before the header. */
+const HEADER_OFFSETS = [0, 4]
+/** zlib's header at each level of compression, and gzip's header. */
+const HEADERS = [0x7801, 0x785e, 0x789c, 0x78da, 0x1f8b]
 
 interface SessionPattern {
   readonly software: string
@@ -74,7 +83,7 @@ export interface RecognizedSession {
 }
 
 export function recognizeSession(key: string, value: Buffer): RecognizedSession | null {
-  const text = value.toString('latin1', 0, EXAMINED_BYTES)
+  const text = inflated(value).toString('latin1', 0, EXAMINED_BYTES)
   const pattern = PATTERNS.find((each) => each.value.test(text))
   if (!pattern) return null
   const forms = pattern.keys.flatMap(([alphabet, shape]) => {
@@ -83,6 +92,20 @@ export function recognizeSession(key: string, value: Buffer): RecognizedSession 
   })
   const form = forms.find((each) => each.matches(key)) ?? null
   return form || !pattern.hasFixedIds ? { software: pattern.software, form } : null
+}
+
+/** The beginning of a compressed value, or else the value itself. */
+function inflated(value: Buffer): Buffer {
+  for (const start of HEADER_OFFSETS) {
+    const input = value.subarray(start, start + INFLATED_INPUT_BYTES)
+    if (input.length < 2 || !HEADERS.includes(input.readUInt16BE(0))) continue
+    try {
+      return unzipSync(input, { finishFlush: constants.Z_SYNC_FLUSH })
+    } catch {
+      // Other bytes can look like a header.
+    }
+  }
+  return value
 }
 
 /**
