@@ -15,7 +15,7 @@ import { changeEviction } from '../../src/admin/change-eviction.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { isLoopback, sleep } from '../../src/io/io.ts'
 import { socketPathOf } from '../../src/io/unix-address.ts'
-import { formWarning, hasQuotedPrefix } from '../../src/options/prefixes.ts'
+import { formWarning, hasQuotedPrefix, wildcardWarning } from '../../src/options/prefixes.ts'
 import { parseCount, parseItemSize } from '../../src/options/values.ts'
 import {
   ALL_KEYS,
@@ -210,7 +210,8 @@ function prefixSetting(name: ListName): Entry {
         ? 'raftcached config keep-id --remove'
         : 'raftcached config keep-id --add'
       const misplaced = name !== 'keepId' && formWarning(name, prefixes, instead)
-      if (misplaced && !remove) printWarning(misplaced)
+      const literal = wildcardWarning(name, prefixes) ?? misplaced
+      if (literal && !remove) printWarning(literal)
       if (!isPatient) await assertRunning(cluster)
       const before = await storedLists(cluster, timeout)
       const absent = remove ? withoutPrefixes(prefixes, before[name] ?? []) : []

@@ -6,6 +6,7 @@ import {
   ALL_KEYS,
   describeList,
   formsOf,
+  LIST_NAMES,
   LISTS,
   PREFIX_LIST_NAMES,
   parseList,
@@ -131,8 +132,22 @@ function unquotedPrefixes(name: ListName, texts: readonly string[]): PrefixList 
 
 export type TypedLists = { readonly [name in ListName]?: readonly string[] | undefined }
 
-/** A warning for each list of prefixes that has a comment, quotation marks or a form. */
+/** A warning for each list that has a wildcard, a comment, quotation marks or a misplaced form. */
 export function prefixWarnings(lists: TypedLists, isMember = false): string[] {
+  const wildcards = LIST_NAMES.flatMap(
+    (name) => wildcardWarning(name, intendedPrefixes(name, lists[name] ?? [])) ?? [],
+  )
+  return [...wildcards, ...spellingWarnings(lists, isMember)]
+}
+
+/** A key can contain `*`, and released versions accept such entries. */
+export function wildcardWarning(name: ListName, list: PrefixList): string | null {
+  const words = list.filter((word) => word.includes('*'))
+  if (words.length === 0) return null
+  return `${LISTS[name].word} reads ${shellWordsOf(words)} literally, because an entry has no wildcards: write one entry for each prefix`
+}
+
+function spellingWarnings(lists: TypedLists, isMember: boolean): string[] {
   return PREFIX_LIST_NAMES.flatMap((name) => {
     const texts = lists[name]
     const misplaced = texts && formWarning(name, intendedPrefixes(name, texts), '--keep-id')
