@@ -257,9 +257,13 @@ function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
   const command = ['raftcached serve', ...flags, ...data].join(' ')
   if (json) {
     const { items, bytes, limitBytes, evictionCount: evictions } = found
-    const prefixes = rows.map(({ known, partlyOf, isFormShared, isPrefixShared, ...row }) => {
+    const prefixes = rows.map(({ known, ...row }) => {
       return {
-        ...row,
+        items: row.items,
+        bytes: row.bytes,
+        itemsWithoutExpiry: row.itemsWithoutExpiry,
+        mayBeSessions: row.mayBeSessions,
+        fate: row.fate,
         prefix: textOf(row.prefix),
         form: row.form ? textOf(row.form) : null,
         software: known?.software ?? null,

@@ -55,6 +55,7 @@ const TYPED_ONLY = [
   '--live',
   '--key',
   '--dry-run',
+  '--cookie',
 ]
 
 /** Groups of alternative flags, by attribute name. In a group, earlier ones override later ones. */

@@ -10,6 +10,7 @@ import { ProcedureRun } from '../../src/procedures/run.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { readAuthFile } from './credentials/auth-file.ts'
 import { printWarning } from './credentials/secret-file.ts'
+import { askSecret } from './hidden-input.ts'
 import { io } from './io.ts'
 import { printProgress } from './output.ts'
 import { onStopSignal, terminateIfHungUp } from './signals.ts'
@@ -43,10 +44,16 @@ export function createRun(
     },
     note: printProgress,
     warn: printWarning,
-    confirm: async (question) => (asks ? confirm(question, signal) : undefined),
+    confirm: async (question, unattended = '--yes') =>
+      asks ? confirm(question, unattended, signal) : undefined,
     // Without a terminal, the rest of the plan is still shown, and `confirm` fails.
     choose: async (question, answers) =>
       asks && process.stdin.isTTY ? choose(question, answers, signal) : answers[0],
+    async askSecret(question) {
+      const answer = asks && process.stdin.isTTY ? await askSecret(question, signal) : ''
+      if (answer === null) throw new Error(NOT_CONFIRMED)
+      return answer.trim()
+    },
   }
   return new ProcedureRun(createSystemdHost(io), operator, security)
 }
@@ -79,8 +86,9 @@ function printResult(line: string): void {
   process.stdout.write(`${printableMessage(line)}\n`)
 }
 
-async function confirm(question: string, signal: AbortSignal): Promise<void> {
-  if (!process.stdin.isTTY) throw new Error('there is no terminal to ask: add --yes to proceed')
+async function confirm(question: string, unattended: string, signal: AbortSignal): Promise<void> {
+  if (!process.stdin.isTTY)
+    throw new Error(`there is no terminal to ask: add ${unattended} to proceed`)
   if (!YES.test(await readAnswer(`${question} [y/N] `, signal))) throw new Error(NOT_CONFIRMED)
 }
 

@@ -1,7 +1,5 @@
 /** `raftcached passwd`: creates a user's line for the auth file, with a hashed password. */
 
-import { createInterface } from 'node:readline'
-import { Writable } from 'node:stream'
 import { type Command, Option } from 'commander'
 import { hashPassword, SALT_BYTES } from '../../src/auth/passwords.ts'
 import type { UserRole } from '../../src/auth/permissions.ts'
@@ -11,6 +9,7 @@ import { bytesOf, textOf } from '../../src/protocol/latin1.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { findHeader, HEADER, parseAccount, parseAuthFile } from '../lib/credentials/auth-file.ts'
 import { changeSecretFile, printWarning } from '../lib/credentials/secret-file.ts'
+import { openHiddenInput } from '../lib/hidden-input.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
@@ -108,26 +107,17 @@ function saltedHashOf(password: string): Promise<string> {
 
 /** Reads the first line of standard input. On a terminal it prompts twice, without echo. */
 async function readPassword(name: string): Promise<string> {
-  const { stdin: input, stderr } = process
-  const terminal = input.isTTY === true
-  const output = new Writable({ write: (_chunk, _encoding, done) => done() })
-  const reader = createInterface({ input, output, terminal, historySize: 0 })
-  const lines = reader[Symbol.asyncIterator]()
-  const ask = async (question: string): Promise<string> => {
-    if (terminal) stderr.write(question)
-    const { value = '' } = await lines.next()
-    if (terminal) stderr.write('\n')
-    return value.replace(/^\ufeff/, '')
-  }
+  const input = openHiddenInput()
   try {
-    const password = await ask(`password for ${name}: `)
+    const password = (await input.ask(`password for ${name}: `)) ?? ''
     if (password === '') throw new Error('no password was given: nothing was changed')
     if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX || /[\0\ufffd]/.test(password)) {
       throw new Error(`a password is text in UTF-8 of up to ${PASSWORD_BYTES_MAX} bytes`)
     }
-    if (!terminal || password === (await ask('retype the password: '))) return password
+    if (!process.stdin.isTTY || password === (await input.ask('retype the password: ')))
+      return password
     throw new Error('the passwords do not match: nothing was changed')
   } finally {
-    reader.close()
+    input.close()
   }
 }

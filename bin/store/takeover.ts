@@ -9,10 +9,11 @@ import { takeOver } from '../../src/procedures/takeover.ts'
 import type { TakeoverRequest } from '../../src/procedures/takeover-plan.ts'
 import { undoTakeover } from '../../src/procedures/undo.ts'
 import { LIST_NAMES } from '../../src/protocol/cluster/eviction-settings.ts'
+import { readCookie } from '../lib/hidden-input.ts'
 import { assertManagesServices, createRun, withSignalsDeferred } from '../lib/terminal-operator.ts'
 
-interface TakeoverFlags extends TakeoverRequest {
-  readonly yes?: boolean
+interface TakeoverFlags extends Omit<TakeoverRequest, 'cookie'> {
+  readonly cookie?: boolean
   readonly undo?: boolean
   readonly applyAddresses?: boolean
 }
@@ -34,26 +35,28 @@ export function register(program: Command): void {
     .option('--except <prefix...>', 'do not apply --keep to these prefixes', parsePrefixes)
     .option('--except-suffix <suffix...>', 'do not apply --keep to these suffixes', parseSuffixes)
     .option('--evict <prefix...>', 'copy and keep all keys except these', parsePrefixes)
+    .option('--cookie', 'keep the sessions of a cookie, read from the terminal or standard input')
     .option(
       '--no-possible-sessions',
       'treat keys that only look like sessions as cache, which a restart removes',
     )
     .option('--replace', 'delete the data of an earlier takeover first')
     .option('--undo', 'put memcached back in service, with the kept keys')
-    .option('-y, --yes', 'do not ask for confirmation')
+    .option('-y, --yes', 'ask nothing, and copy the keys that may be sessions')
     .addOption(new Option('--apply-addresses').hideHelp())
     .addHelpText(
       'after',
       `
 Run it as root, on a machine with systemd and the memcached package of Debian or Ubuntu. It copies
-the kept keys and possible sessions while memcached serves, and then moves the port to
-raftcached-serve.service, which also answers to the name memcached.service.
+the kept keys while memcached serves, and then moves the port to raftcached-serve.service, which also
+answers to the name memcached.service.
 If a step fails, memcached stays in service or returns. If the command is interrupted, run it again.
 After a takeover, the command only adds the prefixes of --keep.
 
 Examples:
   raftcached takeover
-  raftcached takeover --keep _session_id: --yes
+  raftcached takeover --cookie
+  raftcached takeover --keep _session_id: --no-possible-sessions --yes
   raftcached takeover --undo`,
     )
     .action(act)
@@ -62,13 +65,17 @@ Examples:
 async function act(flags: TakeoverFlags): Promise<void> {
   if (
     flags.undo &&
-    (LIST_NAMES.some((name) => flags[name]) || flags.replace || !flags.possibleSessions)
+    (LIST_NAMES.some((name) => flags[name]) ||
+      flags.replace ||
+      flags.cookie ||
+      !flags.possibleSessions)
   ) {
     throw new Error('--undo copies the keys that the server keeps: give no other flag than --yes')
   }
   assertManagesServices('use raftcached client import --from-memcached instead')
   if (flags.applyAddresses) return applyAddresses(createRun())
+  const cookie = flags.cookie ? await readCookie() : undefined
   await withSignalsDeferred({ asks: !flags.yes }, (run) =>
-    flags.undo ? undoTakeover(run) : takeOver(run, flags),
+    flags.undo ? undoTakeover(run) : takeOver(run, { ...flags, cookie }),
   )
 }

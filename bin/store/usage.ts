@@ -1,6 +1,6 @@
 /** `raftcached usage`: shows what is stored, by key prefix. */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { explain } from '../../src/admin/explain.ts'
 import { shortSizeText } from '../../src/admin/format.ts'
 import { type ClusterUsage, fetchUsage } from '../../src/admin/usage.ts'
@@ -9,6 +9,7 @@ import { listsIn } from '../../src/protocol/cluster/eviction-settings.ts'
 import type { StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableJson, printableKey, printableMessage } from '../../src/protocol/printable.ts'
 import { retrying } from '../../src/transfer/memcached/copy.ts'
+import type { SurveyedPrefix } from '../../src/transfer/memcached/key-groups.ts'
 import { ClusterPeer } from '../../src/transfer/memcached/peer.ts'
 import { type SessionScan, scanSessions } from '../../src/transfer/memcached/session-scan.ts'
 import { nameOfRow } from '../../src/transfer/memcached/survey-report.ts'
@@ -16,9 +17,14 @@ import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-fl
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
+import { checkCookie } from './usage-cookie.ts'
 
 const SWITCH =
   'Once your sessions are kept, the cache can leave the disk: replace RAFTCACHED_PERSIST_SESSIONS=1 by RAFTCACHED_VOLATILE_CACHE=1, or run raftcached serve --cache-mode --volatile-cache in place of the present mode, and restart.'
+const NO_SESSIONS =
+  'No key looks like a session of a known program, so nothing shows that your sessions are kept. To find them, log in to your site, and give its cookie to raftcached usage --cookie.'
+const NARROW_FORM =
+  'Name the prefix of those values in raftcached config except --add PREFIX, or give the sessions a prefix of their own.'
 const NUMBER_COLUMNS = 11
 const KIND_COLUMNS = 6
 
@@ -26,6 +32,12 @@ export function register(program: Command): void {
   addClusterFlags(program.command('usage'))
     .description('print the items and bytes of each key prefix, and the largest items')
     .option('--scan', 'also examine all keys for sessions that are not kept')
+    .addOption(
+      new Option(
+        '--cookie',
+        'show whether the session of a cookie is kept, instead of the table',
+      ).conflicts(['scan', 'json']),
+    )
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
@@ -37,13 +49,18 @@ its long items by their sizes.
 --scan lists all keys, reads some values, and prints the commands that keep the sessions among
 them. Without --json, a server that persists possible sessions is always scanned.
 
+--cookie reads a session cookie from the terminal or standard input, and finds its key, for any
+program. The exit status is 1 unless a key is found, and all keys that are found are kept.
+
 Examples:
   raftcached usage
   raftcached usage --scan
+  raftcached usage --cookie
   raftcached usage --json | jq '.prefixes[] | select(.isKept | not) | .prefix'`,
     )
-    .action(async (flags: ClusterFlags & { json?: boolean; scan?: boolean }) => {
+    .action(async (flags: ClusterFlags & { json?: boolean; scan?: boolean; cookie?: boolean }) => {
       const cluster = await clusterOf(io, flags)
+      if (flags.cookie) return checkCookie(cluster)
       const usage = await fetchUsage(cluster)
       if (!flags.json) await print(linesOf(usage))
       const store = new ClusterPeer(cluster)
@@ -56,7 +73,7 @@ Examples:
           : null
         if (flags.json)
           await print([printableJson(scan ? { ...usage, scan: jsonOf(scan) } : usage)])
-        else if (scan && settings) await print(['', ...linesOfScan(scan, settings)])
+        else if (scan && settings) await print(linesOfScan(scan, settings))
       } catch (error) {
         if (flags.scan) throw error
         printWarning(`the keys were not examined for sessions: ${explain(error)}`)
@@ -72,42 +89,44 @@ function print(lines: readonly string[]): Promise<void> {
   })
 }
 
-function jsonOf({ missed, commands }: SessionScan): object {
-  const rows = missed.map(({ prefix, form, items, known }) => ({
+function jsonOf({ missed, tooWide, commands }: SessionScan): object {
+  const rowOf = ({ prefix, form, items, known }: SurveyedPrefix): object => ({
     prefix: keyString(prefix),
     form: form ? keyString(form) : null,
     items,
     software: known?.software ?? null,
-  }))
-  return { missed: rows, commands }
+  })
+  return { missed: missed.map(rowOf), tooWide: tooWide.map(rowOf), commands }
 }
 
-function linesOfScan(
-  { missed, commands, commandsIfSessions }: SessionScan,
-  settings: StatLines,
-): string[] {
-  const maySwitch = settings.has('persist_sessions')
-  if (missed.length === 0)
-    return [
-      `A scan of all keys has found no session that is not kept.`,
-      ...(maySwitch ? [SWITCH] : []),
-    ]
-  const advice = (title: string, lines: readonly string[]): string[] =>
-    lines.length === 0 ? [] : ['', title, ...lines.map((line) => `  ${line}`)]
+function linesOfScan(scan: SessionScan, settings: StatLines): string[] {
+  const { missed, tooWide, hasSessions, commands, commandsIfSessions } = scan
+  const section = (title: string, lines: readonly string[]): string[] =>
+    lines.length === 0 ? [] : ['', title, ...lines]
+  const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${line}`)
+  const rowLine = (kind: string) => (row: SurveyedPrefix) =>
+    lineOf([countOf(row.items), shortSizeText(row.bytes)], kind, printableMessage(nameOfRow(row)))
+  const allKept = [
+    'A scan of all keys has found no session that is not kept.',
+    ...(settings.has('persist_sessions') ? [SWITCH] : []),
+  ]
   return [
-    'A scan of all keys has found these keys, which are not kept:',
-    ...missed.map((row) =>
-      lineOf(
-        [countOf(row.items), shortSizeText(row.bytes)],
-        'cached',
-        printableMessage(nameOfRow(row)),
-      ),
+    ...section(
+      'A scan of all keys has found these keys, which are not kept:',
+      missed.map(rowLine('cached')),
     ),
-    ...advice('To keep the recognized keys, run:', commands),
-    ...advice(
+    ...section('To keep the recognized keys, run:', indented(commands)),
+    ...section(
       'Keep the other keys only if you know that all of them are sessions:',
-      commandsIfSessions,
+      indented(commandsIfSessions),
     ),
+    ...(hasSessions && missed.length === 0 ? ['', ...allKept] : []),
+    ...(hasSessions ? [] : ['', NO_SESSIONS]),
+    ...section(
+      'These kept forms also match values that are not sessions, which a flush no longer removes:',
+      tooWide.map((row) => rowLine('kept')({ ...row, mayBeSessions: false })),
+    ),
+    ...(tooWide.length > 0 ? [NARROW_FORM] : []),
   ]
 }
 

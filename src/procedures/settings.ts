@@ -58,12 +58,27 @@ export function chosenLists(typed: TypedLists, options: Partial<ServeFlags>): Ch
   })
 }
 
+/** Whether the operator, or an earlier takeover, has set a mode in which possible sessions survive a restart. */
+export function rejectsVolatileCache(sources: OptionSources): boolean {
+  const { persistSessions } = resolveOptions(sources)
+  return persistSessions === true || isOff(sources, 'volatileCache') || isOff(sources, 'cacheMode')
+}
+
+function isSet(sources: OptionSources, name: keyof ServeFlags): boolean {
+  const variable = sources.variables[variableOf('serve', name)]
+  return resolveOptions(sources)[name] !== undefined || Boolean(variable)
+}
+
+function isOff(sources: OptionSources, name: keyof ServeFlags): boolean {
+  return isSet(sources, name) && !resolveOptions(sources)[name]
+}
+
 /** A mode that the operator has set stays, unless it would lose keys that are copied. */
 export function settingsFor(
   sources: OptionSources,
   { lists, isVolatile, persistsSessions, acceptsPossible }: Recommendation,
 ): OptionTexts {
-  const { config, variables } = sources
+  const { config } = sources
   const options = resolveOptions(sources)
   if (lists.evict.length === 0) {
     // An earlier takeover may have set the modes, and they need eviction.
@@ -85,16 +100,13 @@ export function settingsFor(
     if (hasQuotedPrefix(options[name] ?? []) && String(own[name]) === String(lists[name]))
       delete settings[name]
   }
-  const isSet = (name: keyof ServeFlags): boolean =>
-    options[name] !== undefined || Boolean(variables[variableOf('serve', name)])
-  const isOff = (name: keyof ServeFlags): boolean => isSet(name) && !options[name]
   const suggest = (name: keyof ServeFlags, text: string): void => {
-    if (!isSet(name)) settings[name] = text
+    if (!isSet(sources, name)) settings[name] = text
   }
   suggest('cacheMode', '1')
   if (isVolatile) suggest('volatileCache', '1')
-  else if (!isOff('volatileCache')) settings.volatileCache = ''
-  if (persistsSessions && !isOff('volatileCache') && !isOff('cacheMode'))
+  else if (!isOff(sources, 'volatileCache')) settings.volatileCache = ''
+  if (persistsSessions && !isOff(sources, 'volatileCache') && !isOff(sources, 'cacheMode'))
     suggest('persistSessions', '1')
   if (!acceptsPossible && options.persistSessions) settings.persistSessions = ''
   suggest('whenFull', 'evict')
@@ -116,7 +128,7 @@ export function describeModes({
 }: ServeFlags): string[] {
   const lines: string[] = []
   if (persistSessions)
-    lines.push(`After the takeover, ${SESSIONS_PERSIST}. Kept keys survive a flush too.`)
+    lines.push(`After the takeover, ${SESSIONS_PERSIST}. Kept keys survive a restart and a flush.`)
   else if (volatileCache)
     lines.push('After the takeover, only kept keys survive a restart or a flush.')
   else if (cacheMode)

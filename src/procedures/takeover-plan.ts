@@ -7,31 +7,19 @@ import type { TypedLists } from '../options/prefixes.ts'
 import { prefixWarnings, wordsWithPrefixes } from '../options/prefixes.ts'
 import { variableOf } from '../options/table.ts'
 import { variableWarnings } from '../options/variable-warnings.ts'
-import {
-  formsOf,
-  LIST_NAMES,
-  prefixesIn,
-  prefixesOf,
-} from '../protocol/cluster/eviction-settings.ts'
-import { printableMessage } from '../protocol/printable.ts'
+import { LIST_NAMES, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
 import { describeClientSettings } from '../protocol/programs/client-settings.ts'
 import { softwareOfPrefix } from '../protocol/programs/known-keys.ts'
 import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { smallItemsWarning } from '../server/limits/small-items.ts'
-import { retrying } from '../transfer/memcached/copy.ts'
-import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
+import { describeSurvival } from '../transfer/cookie/report.ts'
+import type { Presumption } from '../transfer/memcached/fates.ts'
 import { assertKeysFit } from '../transfer/memcached/key-limit.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
-import type {
-  ChosenLists,
-  GroupVerdict,
-  Recommendation,
-} from '../transfer/memcached/recommendation.ts'
-import { describeKeys, recommend } from '../transfer/memcached/recommendation.ts'
+import type { Recommendation } from '../transfer/memcached/recommendation.ts'
 import { softwareIn } from '../transfer/memcached/session-scan.ts'
-import { type MemcachedSurvey, survey } from '../transfer/memcached/survey.ts'
-import { surveyReport } from '../transfer/memcached/survey-report.ts'
+import type { MemcachedSurvey } from '../transfer/memcached/survey.ts'
 import { watchedShare } from '../transfer/memcached/write-watch.ts'
 import { dataFiles } from './data.ts'
 import type { RunningMemcached } from './memcached.ts'
@@ -44,19 +32,22 @@ import {
   SERVICE,
   SOCKET,
 } from './names.ts'
-import type { Operator, ProcedureRun } from './run.ts'
+import type { ProcedureRun } from './run.ts'
 import { assertInstalled } from './service.ts'
 import type { MemcachedConfig } from './service-options.ts'
 import { optionSources, readConfig, serviceOverrides } from './service-options.ts'
-import { chosenLists, describeModes, resolveOptions, settingsFor } from './settings.ts'
+import type { OptionSources } from './settings.ts'
+import {
+  chosenLists,
+  describeModes,
+  rejectsVolatileCache,
+  resolveOptions,
+  settingsFor,
+} from './settings.ts'
 import { httpAddressOf } from './socket-addresses.ts'
 import type { HostState } from './state.ts'
+import { chooseKeys } from './takeover-keys.ts'
 
-const ABOUT_QUESTIONS = `Some programs store sessions under random keys, and others store their cache that way. Say what these keys are.
-Sessions are kept, so a flush no longer removes them. A restart removes cache. If you are unsure, the keys survive a restart, but not a flush.`
-const VERDICTS: readonly [GroupVerdict, ...GroupVerdict[]] = ['unsure', 'sessions', 'cache']
-/** The last question covers all smaller groups. */
-const QUESTIONS_MAX = 10
 /** A shorter window of lost writes is not announced. */
 const SHORT_WINDOW_MS = 1_000
 
@@ -64,6 +55,10 @@ export interface TakeoverRequest extends TypedLists {
   readonly replace?: boolean
   /** False if the keys that only look like sessions are cache. */
   readonly possibleSessions?: boolean
+  /** Whether a script runs the takeover. */
+  readonly yes?: boolean
+  /** A session cookie from the operator's browser. */
+  readonly cookie?: string | undefined
 }
 
 export interface TakeoverPlan extends RunningMemcached {
@@ -105,13 +100,22 @@ export async function planTakeover(
   const keepId =
     flags.keepId && wordsWithPrefixes(state.journal ? options.keepId : [], flags.keepId)
   const chosen = chosenLists({ ...flags, keep, keepId }, options)
-  const surveyed = await retrying(io, [memcached], () =>
-    survey(io, [memcached], prefixesIn(chosen), formsOf(chosen.keepId)),
-  )
-  const found = { ...surveyed, limitBytes: options.memoryLimit }
-  const recommendation = await chooseKeys(run, found, chosen, flags.possibleSessions)
+  const { found, recommendation, sessions } = await chooseKeys(run, {
+    memcached,
+    chosen,
+    presumption: presumptionFor(flags, sources),
+    limitBytes: options.memoryLimit,
+    cookie: flags.cookie,
+  })
   const planned = resolveOptions(sources, settingsFor(sources, recommendation))
   for (const line of describeModes(planned)) say(line)
+  const modes = {
+    lists: recommendation.lists,
+    isCacheMode: planned.cacheMode === true,
+    isVolatile: planned.volatileCache === true,
+    persistsSessions: planned.persistSessions === true,
+  }
+  for (const session of sessions) say(describeSurvival(session, modes))
   const http = httpAddressOf(listeners, options)
   if (http)
     say(
@@ -140,6 +144,15 @@ export async function planTakeover(
   return { peer: memcached, listeners, config, recommendation }
 }
 
+/** Scripts were written for releases that copied all possible sessions, and so were earlier settings. */
+function presumptionFor(
+  { possibleSessions, yes }: TakeoverRequest,
+  sources: OptionSources,
+): Presumption {
+  if (possibleSessions === false) return 'cache'
+  return yes || rejectsVolatileCache(sources) ? 'unsure' : 'byEvidence'
+}
+
 /** Which writes the switch can lose; null if even a listing is short. */
 export async function describeWindow(
   memcached: Peer,
@@ -155,46 +168,6 @@ export async function describeWindow(
   return watch
     ? `${lost} ${upTo(share * listingMs)}, or of ${upTo(listingMs)} if memcached is too busy to report them.`
     : `${lost} ${upTo(listingMs)}, which is how long memcached takes to list its keys.`
-}
-
-/** Shows the keys, and asks about possible sessions: one program's cache looks like another's sessions. */
-async function chooseKeys(
-  { operator }: ProcedureRun,
-  found: MemcachedSurvey,
-  chosen: ChosenLists,
-  acceptsPossible = true,
-): Promise<Recommendation> {
-  let recommendation = recommend(found, chosen, acceptsPossible)
-  const { rows } = recommendation
-  for (const line of surveyReport(found, recommendation)) operator.say(line)
-  const undecided = found.prefixes.filter(({ known }, at) => rows[at]?.fate === 'copy' && !known)
-  const verdicts = await askVerdicts(operator, undecided)
-  if ([...verdicts.values()].some((verdict) => verdict !== 'unsure')) {
-    recommendation = recommend(found, chosen, acceptsPossible, verdicts)
-    for (const line of surveyReport(found, recommendation)) operator.say(line)
-  }
-  for (const warning of recommendation.warnings) operator.warn(warning)
-  if (recommendation.acceptsPossible || !recommendation.persistsSessions) return recommendation
-  throw new Error(
-    'without possible sessions, a restart would lose the recognized keys marked "copied": add their prefixes to --keep, or to --except',
-  )
-}
-
-async function askVerdicts(
-  operator: Operator,
-  undecided: readonly SurveyedPrefix[],
-): Promise<Map<SurveyedPrefix, GroupVerdict>> {
-  const verdicts = new Map<SurveyedPrefix, GroupVerdict>()
-  for (let at = 0; at < Math.min(undecided.length, QUESTIONS_MAX); at++) {
-    const rows = undecided.slice(at, at + 1 < QUESTIONS_MAX ? at + 1 : undefined)
-    const software = rows.find(({ partlyOf }) => partlyOf)?.partlyOf
-    const hint = software ? `, of which some are sessions of ${software}` : ''
-    const introduction = at === 0 ? `${ABOUT_QUESTIONS}\n` : ''
-    const question = `${introduction}What are the ${printableMessage(describeKeys(rows))}${hint}?`
-    const verdict = await operator.choose(question, VERDICTS)
-    for (const row of rows) verdicts.set(row, verdict)
-  }
-  return verdicts
 }
 
 async function assertMayTakeOver(

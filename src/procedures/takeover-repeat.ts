@@ -45,6 +45,8 @@ export async function repeatTakeover(
       )
     })
   }
+  if (request.cookie !== undefined)
+    throw new Error('raftcached has already replaced memcached: run raftcached usage --cookie')
   if (request.replace)
     operator.warn(`--replace deletes nothing, because the data in ${DATA_DIRECTORY} is in use`)
   if (request.possibleSessions === false && !state.token) {

@@ -56,7 +56,10 @@ export function takeOver(run: ProcedureRun, request: TakeoverRequest): Promise<v
     steps: {
       async plan(state) {
         plan = await planTakeover(run, state, request)
-        await operator.confirm('Replace memcached?')
+        const { rows } = plan.recommendation
+        const dropsPossible = rows.some(({ fate, verdict }) => fate === 'cache' && verdict)
+        const unattended = dropsPossible ? '--yes --no-possible-sessions' : '--yes'
+        await operator.confirm('Replace memcached?', unattended)
       },
       configure: () => configure(run, prepared(plan)),
       async copy() {

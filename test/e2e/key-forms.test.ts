@@ -114,6 +114,51 @@ test('the status of a volatile server names sessions that arrive later', async (
   expect(await present(server, Object.keys(sessions))).toHaveLength(1)
 })
 
+test('a scan names the kept forms that match other values, and no other form', async () => {
+  const forms = ['{base64url:32}', '{base64url:40}', '{hex:16}', LARAVEL.form]
+  const server = await startStandalone('--keep-id', ...forms, ...VOLATILE)
+  const scan = async () =>
+    (await run(server, 'usage', '--scan')).stdout.split('are not sessions')[1]
+  await store(server, {
+    ...sessionsOf(programOf('{base64url:32}'), 20),
+    ...sessionsOf(LARAVEL, 20),
+    ...pagesOf([
+      ...digestsUnder('', 8, 20),
+      ...digestsUnder('', 16, 20).map((id) => `${id}_session`),
+    ]),
+  })
+  expect(await scan()).toBeUndefined()
+  await store(
+    server,
+    pagesOf(['product_recommendations_id_10000', 'most-popular-articles-of-this-month-1000']),
+  )
+  expect((await scan()).match(/\{.*\}/g).sort()).toEqual(forms.slice(0, 2))
+  await run(server, 'config', 'except', '--add', 'product_', 'most-')
+  expect(await scan()).toBeUndefined()
+})
+
+test('a scan that has found no sessions promises nothing', async () => {
+  const server = await startStandalone('--persist-sessions')
+  await store(server, pagesOf(digestsUnder('', 8, 5)))
+  const { stdout } = await run(server, 'usage', '--scan')
+  expect(stdout).toContain('nothing shows that your sessions are kept')
+  expect(stdout).not.toContain('--volatile-cache')
+})
+
+test('an entry with a wildcard gets a warning', async () => {
+  const form = '*:sess:{hex:32}'
+  const server = await startStandalone('--keep-id', form, ...VOLATILE)
+  expect((await run(server, 'status')).stdout).toMatch(/no\s+wildcards/)
+  for (const args of [
+    ['keep-id', '--add', `a${form}`],
+    ['keep', '--add', '*:sess:'],
+  ])
+    expect((await run(server, 'config', ...args)).stderr).toContain('no wildcards')
+  expect((await run(server, 'config', 'keep-id', '--remove', form)).stderr).not.toContain(
+    'wildcards',
+  )
+})
+
 test('the status names kept locks, and its commands free them', async () => {
   const prefixes = ['ci_session:', 'app:framework/schedule-', 'memc.sess.key.']
   const server = await startStandalone('--keep', ...prefixes, ...VOLATILE)

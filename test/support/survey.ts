@@ -4,15 +4,19 @@ import type { DumpedItem } from '../../src/transfer/memcached/listing.ts'
 import type { Peer } from '../../src/transfer/memcached/peer.ts'
 import { survey } from '../../src/transfer/memcached/survey.ts'
 
+export const SURVEY_IO = { clock: { monotonicMs: () => 0 }, random: { float: () => 0.999 } } as Io
+
 export function surveyOf(
   keys: readonly string[],
-  {
-    evictions = 'on',
-    expiresS = 100,
-    configured = [] as string[],
-    values = {} as Record<string, string>,
-  } = {},
+  { configured = [] as string[], ...options } = {},
 ) {
+  return survey(SURVEY_IO, [memcachedWith(keys, options)], configured)
+}
+
+export function memcachedWith(
+  keys: readonly string[],
+  { evictions = 'on', expiresS = 100, values = {} as Record<string, string> } = {},
+): Peer {
   const settings = { evictions, maxbytes: '1048576', item_size_max: '1048576', tcpport: '11211' }
   const peer = {
     stats: async () => new Map(Object.entries(settings)),
@@ -23,6 +27,5 @@ export function surveyOf(
       for (const key of keys) onItem({ key, expiresS, accessedS: 0, casUnique: '1', bytes: 100 })
     },
   }
-  const io = { clock: { monotonicMs: () => 0 }, random: { float: () => 0.999 } }
-  return survey(io as Io, [peer as unknown as Peer], configured)
+  return peer as unknown as Peer
 }

@@ -73,6 +73,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/server/raft/types.ts',
     'src/protocol',
     'src/io',
+    'node:crypto',
     'node:path',
     'node:string_decoder',
     'node:zlib',

@@ -67,7 +67,7 @@ export interface Reclassified {
 
 /** What `--persist-sessions` means, in the same words wherever it is shown. */
 export const SESSIONS_PERSIST =
-  'sessions and possible sessions survive a restart, and the cache does not'
+  'keys that look like sessions survive a restart, and other cached keys do not'
 
 /** Begins the progress report of a change that moves items out of a volatile cache. */
 export const WRITING_KEPT = 'writing the items that become kept to disk'

@@ -7,6 +7,8 @@ import type { Alphabet, KeyForm } from './key-forms.ts'
 import { formOf, TOMCAT_KEY } from './session-values.ts'
 
 const ID_LENGTH_MIN = 20
+/** 64 bits in hexadecimal. A key of that length needs a cookie or an entry to show that it is a session. */
+export const SHORT_ID_LENGTH = 16
 const OUTLINES: readonly (readonly [Alphabet, RegExp])[] = [
   ['tomcat', TOMCAT_KEY],
   ['hex', /^(.*?)([0-9a-f]{20,})$/s],
@@ -14,7 +16,7 @@ const OUTLINES: readonly (readonly [Alphabet, RegExp])[] = [
   ['php64', /^()([A-Za-z0-9,-]{20,})$/],
 ]
 /** So many characters of base64url lack a hyphen and an underscore three times in a million. */
-const ALNUM_CHARACTERS_MIN = 400
+export const ALNUM_CHARACTERS_MIN = 400
 /** Fewer random IDs could begin alike by chance. */
 const SHARED_NAME_KEYS_MIN = 3
 
@@ -22,6 +24,12 @@ export interface KeyShape<T> {
   /** null if the keys have an ID before the last ID, or a brace. */
   readonly form: KeyForm | null
   readonly members: readonly T[]
+}
+
+/** Whether this text is words and numbers with separators, as a random ID almost never is. */
+export function isReadable(text: string): boolean {
+  const parts = text.split(/[^A-Za-z0-9]+/)
+  return parts.length > 1 && parts.every((part) => /^[A-Z]?[a-z]*\d*$/.test(part))
 }
 
 /** @returns the largest first. Keys that do not end in an ID are left out. */

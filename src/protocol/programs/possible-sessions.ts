@@ -7,9 +7,20 @@
  */
 import { needsKeeping, recognizeKey } from './known-keys.ts'
 
+/**
+ * Web servers' caches of TLS sessions, ticket keys and password hashes. Their names say "session", but
+ * nobody is logged out without them, and on a disk they would let old connections be decrypted.
+ *
+ * Sources: the names that mod_ssl, mod_tls, mod_gnutls and mod_authn_socache give to Apache's
+ * mod_socache_memcache, and the default prefixes of H2O and nghttpx.
+ */
+const SECRET_CACHE =
+  /^(mod_(ssl|tls)-s|mod_gnutls:|gnutls_session:|authn-socache:|h2o:ssl-session-|nghttpx:tls-)/
+
 /** Parts of the keys of well-known caches. Keystone's bare digests cannot be told from sessions. */
 const KNOWN_CACHE = new RegExp(
   [
+    SECRET_CACHE,
     // Django: utils/cache.py, core/cache/utils.py and sessions/backends/cached_db.py.
     /views\.decorators\.cache\.|template\.cache\.|django\.contrib\.sessions\.cached_db/,
     // Rails: `combined_fragment_cache_key`.
@@ -51,7 +62,7 @@ const PLAIN_LOGOUT_INDEX = /^d:.+@https?:/
 const ANY_LOCK = /(^|[:._/-])(lock|mutex)([:./]|$)/i
 /** CodeIgniter and PHP's extension memcache append this to the key of the session. */
 const LOCK_SUFFIX = /[:.]lock$/
-const TOKEN_LENGTH_MIN = 20
+export const TOKEN_LENGTH_MIN = 20
 /** Jetty appends the name of a node to a session's ID. */
 const NODE_SUFFIX = /([-.][a-z]{1,8}\d{1,3}){1,2}$/
 /** The characters of a token or a node's suffix, by their code. */
@@ -62,6 +73,14 @@ const UUID_AT_END = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 export function isKnownCache(key: string): boolean {
   return KNOWN_CACHE.test(key) || CACHE_NAME.test(namesAroundId(key)[0])
+}
+
+export function isSecretCache(key: string): boolean {
+  return SECRET_CACHE.test(key)
+}
+
+export function isLock(key: string): boolean {
+  return ANY_LOCK.test(key) || LOCK_SUFFIX.test(key)
 }
 
 export function mayBeSession(key: string): boolean {

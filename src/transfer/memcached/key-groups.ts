@@ -1,9 +1,15 @@
 /** Sorts all keys of a listing into groups: by a well-known prefix, by their form, or by any prefix. Pure. */
 import type { Io } from '../../io/io.ts'
 import type { KeyForm } from '../../protocol/programs/key-forms.ts'
+import { isReadable } from '../../protocol/programs/key-shapes.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/programs/known-keys.ts'
 import { type LogoutIndex, logoutIndexOf } from '../../protocol/programs/logout-indexes.ts'
-import { mustSurvive } from '../../protocol/programs/possible-sessions.ts'
+import {
+  isSecretCache,
+  mustSurvive,
+  SESSION_NAME,
+  TOKEN_LENGTH_MIN,
+} from '../../protocol/programs/possible-sessions.ts'
 import { ANY_ID, cacheBeside } from '../../protocol/programs/session-values.ts'
 import type { SampledItem } from '../../server/keystore/item-store.ts'
 import { groupByPrefix } from '../../server/keystore/prefix-groups.ts'
@@ -15,7 +21,9 @@ const SAMPLE_ITEMS = 10_000
 const FORM_SAMPLE_ITEMS = 500
 const KNOWN_PREFIXES_MAX = 1_000
 /** The guess misses a few random IDs, so this share of other keys does not show that a form is shared. */
-const FOREIGN_SHARE_MAX = 1 / 1_000
+export const FOREIGN_SHARE_MAX = 1 / 1_000
+
+const FIRST_SEGMENT = /^[^:/|#]*./
 
 export interface SurveyedPrefix {
   /** A latin1 string; empty for all other keys. */
@@ -29,6 +37,8 @@ export interface SurveyedPrefix {
   readonly known?: KnownKey
   /** Whether the keys are not recognized, but may be sessions. */
   readonly mayBeSessions: boolean
+  /** Whether the name of these possible sessions says "session". */
+  readonly isNamedSessions?: boolean
   /** The software of which some values are sessions, while other values are not recognized. */
   readonly partlyOf?: string
   /** Whether the form also matches cached keys, or keys of other groups. */
@@ -70,8 +80,11 @@ class Reservoir {
     this.sample[at] = { key, valueBytes: bytes, isKept: false, weight: 1, expires, source }
   }
 
-  /** @param shared A prefix that all keys have. */
-  rows(shared: string, mayBeSessions: boolean): SurveyedPrefix[] {
+  /**
+   * @param shared A prefix that all keys have.
+   * @param cached If these keys are possible sessions: a sample of the other keys.
+   */
+  rows(shared: string, cached?: readonly SampledKey[]): SurveyedPrefix[] {
     const scaled = (value: number): number => Math.round((value * this.#count) / this.sample.length)
     const groups = new Map<string, SampledKey[]>()
     for (const [found, members] of groupByPrefix(this.sample)) {
@@ -84,15 +97,34 @@ class Reservoir {
       items: scaled(members.length),
       bytes: scaled(members.reduce((sum, { valueBytes }) => sum + valueBytes, 0)),
       itemsWithoutExpiry: scaled(members.filter(({ expires }) => !expires).length),
-      mayBeSessions,
+      mayBeSessions: cached !== undefined,
+      ...(cached && namingOf(prefix, members, cached)),
     }))
   }
+}
+
+/** Among the cached keys of one prefix, a few can mention a session, as the titles of pages do. */
+function namingOf(
+  prefix: string,
+  members: readonly SampledKey[],
+  cached: readonly SampledKey[],
+): Pick<SurveyedPrefix, 'isPrefixShared' | 'isNamedSessions'> {
+  const isPrefixShared = cached.some(({ key }) => key.startsWith(prefix))
+  const names = members.map(({ key }) =>
+    isPrefixShared ? prefix || (FIRST_SEGMENT.exec(key)?.[0] ?? '') : key,
+  )
+  return { isPrefixShared, isNamedSessions: areNamedSessions(names) }
+}
+
+/** A random ID can spell the word too, so most names must have it. */
+function areNamedSessions(names: readonly string[]): boolean {
+  return 2 * names.filter((name) => SESSION_NAME.test(name)).length > names.length
 }
 
 export class FormGroup {
   readonly candidate: FormCandidate
   readonly counts = { items: 0, bytes: 0, itemsWithoutExpiry: 0 }
-  /** The keys of this form that belong to other groups, or do not look like sessions. */
+  /** The keys of this form that do not look like sessions, and for a mere guess those of other groups. */
   foreignCount = 0
   readonly #sessions = new Reservoir(FORM_SAMPLE_ITEMS)
   /** Readable keys have a sample of their own, or many sessions would hide a few of them. */
@@ -121,7 +153,14 @@ export class FormGroup {
     const isFormShared = this.foreignCount > FOREIGN_SHARE_MAX * row.items
     if (software && !evidence.includes(null) && (this.candidate.isExclusive || !isFormShared))
       return { ...row, mayBeSessions: false, known: { software, use: 'session', prefix, form } }
-    return { ...row, mayBeSessions: true, isFormShared, ...(software && { partlyOf: software }) }
+    const isNamedSessions = areNamedSessions(this.sample.map(({ key }) => key))
+    return {
+      ...row,
+      mayBeSessions: true,
+      isFormShared,
+      isNamedSessions,
+      ...(software && { partlyOf: software }),
+    }
   }
 }
 
@@ -129,6 +168,7 @@ export class KeyGroups {
   readonly totals = { items: 0, bytes: 0, itemsWithoutExpiry: 0 }
   readonly logoutIndexes = new Map<string, LogoutIndex>()
   readonly forms: readonly FormGroup[]
+  hasSecrets = false
   readonly #random: Io['random']
   readonly #rowsOfKnown = new Map<string, SurveyedPrefix>()
   /** Possible sessions have a sample of their own, or many pages would hide a few of them. */
@@ -155,6 +195,7 @@ export class KeyGroups {
   add(item: DumpedItem, source: number): void {
     const { key } = item
     count(this.totals, item)
+    this.hasSecrets ||= isSecretCache(key)
     const index = logoutIndexOf(key)
     if (index && this.logoutIndexes.size < KNOWN_PREFIXES_MAX)
       this.logoutIndexes.set(index.prefix, index)
@@ -168,9 +209,11 @@ export class KeyGroups {
       const { form, isExclusive } = group.candidate
       if (!form.matches(key)) continue
       if (!isTaken && (isExclusive || isPossible) && form.prefix.startsWith(sample.prefix)) {
-        group.add(item, source, this.#random, isPossible)
+        // The guess rejects every short ID, and so cannot tell which keys of such a form are foreign.
+        const isLikeId = isPossible || isShortId(key.slice(form.prefix.length))
+        group.add(item, source, this.#random, isLikeId)
         isTaken = true
-      } else group.foreignCount++
+      } else if (!isExclusive) group.foreignCount++
     }
     if (!isTaken) sample[isPossible ? 'sessions' : 'others'].add(item, source, this.#random)
   }
@@ -194,14 +237,15 @@ export class KeyGroups {
   /** The rows of all groups but `forms`. */
   get prefixRows(): SurveyedPrefix[] {
     const sampled = this.#samples.flatMap(({ prefix, sessions, others }) => [
-      ...sessions.rows(prefix, true).map((row) => ({
-        ...row,
-        isPrefixShared: others.sample.some(({ key }) => key.startsWith(row.prefix)),
-      })),
-      ...others.rows(prefix, false),
+      ...sessions.rows(prefix, others.sample),
+      ...others.rows(prefix),
     ])
     return [...this.#rowsOfKnown.values(), ...sampled]
   }
+}
+
+function isShortId(id: string): boolean {
+  return id.length < TOKEN_LENGTH_MIN && !isReadable(id)
 }
 
 function count(counts: FormGroup['counts'], { bytes, expiresS }: DumpedItem): void {

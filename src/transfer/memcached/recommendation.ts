@@ -5,8 +5,10 @@
  * 2. Otherwise, recognized sessions are kept, by their prefix or their form, with cache mode and
  *    `when-full evict`. So are the groups that the operator calls sessions, but nothing on a guess.
  *    Kept sessions bring their companion keys along, but not their locks.
- * 3. If keys that are not kept may be sessions, they persist, and the rest of the cache is volatile.
- * 4. Otherwise the cache is volatile, unless there is nothing to keep.
+ * 3. Once some sessions are known, the other keys are cache, and the cache is volatile. That is the only
+ *    mode that is never worse than memcached: it can miss sessions, but saves no half of a cache.
+ * 4. Possible sessions persist only if none are known, if their name says "session", or on request.
+ * 5. With nothing to keep and no possible sessions, the whole cache goes to disk, unless it holds secrets.
  */
 import {
   ALL_KEYS,
@@ -17,15 +19,12 @@ import {
   LISTS,
   type ListName,
   NO_EVICTION,
-  namedCacheOf,
   type PrefixList,
   prefixesOf,
   unionOf,
   whyNoPrefixList,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
-import { textOf } from '../../protocol/latin1.ts'
-import { KeyForm } from '../../protocol/programs/key-forms.ts'
 import {
   lockPrefixesOf,
   lockSuffixesOf,
@@ -34,26 +33,31 @@ import {
 } from '../../protocol/programs/known-keys.ts'
 import { type LogoutIndex, logoutIndexesOf } from '../../protocol/programs/logout-indexes.ts'
 import { withCompanions } from '../../protocol/programs/session-values.ts'
-import { counted, listed } from '../../protocol/words.ts'
-import { EvictionRule } from '../../server/keystore/evictable.ts'
+import {
+  fateOf,
+  type GroupVerdict,
+  isKept,
+  type JudgedRow,
+  judge,
+  type Presumption,
+} from './fates.ts'
 import type { SurveyedPrefix } from './key-groups.ts'
+import { warningsFor } from './recommendation-warnings.ts'
 import type { MemcachedSurvey } from './survey.ts'
+import { sumOf } from './user-groups.ts'
 
-/** How many prefixes a warning names. */
-const NAMED_MAX = 5
 /** In a flag, a comma or a space would separate two prefixes, and a hyphen would begin a flag. */
 const UNFIT_FOR_FLAG = /^-|[,\s]/
 
-const LATER =
-  'Once the site has sessions, run raftcached usage --scan, which prints the commands that keep them'
-const NO_SESSIONS = `no key looks like a session. ${LATER}`
-const NOTHING_TO_KEEP = `no key looks like a session, so the whole cache goes to disk. It can be outdated after a restart, because deletes fail while the server is down. ${LATER}`
+/** A prefix or a form whose keys are sessions, as a cookie has shown. */
+export type ProvenEntry = Pick<SurveyedPrefix, 'prefix' | 'form'>
 
-/** `keep`: copied and kept. `copy`: copied, and evictable. `cache`: not copied. */
-export type Fate = 'keep' | 'copy' | 'cache'
-
-/** What the operator says about a group of possible sessions. */
-export type GroupVerdict = 'sessions' | 'cache' | 'unsure'
+export interface Decisions {
+  readonly presumption?: Presumption
+  /** For rows of the survey. */
+  readonly verdicts?: ReadonlyMap<SurveyedPrefix, GroupVerdict>
+  readonly proven?: readonly ProvenEntry[]
+}
 
 export interface Recommendation {
   /** Cache mode and `when-full evict` are on unless these evict nothing. */
@@ -63,7 +67,9 @@ export interface Recommendation {
   /** False if the operator has said that the remaining possible sessions are cache. */
   readonly acceptsPossible: boolean
   /** In the order of the survey's. */
-  readonly rows: readonly (SurveyedPrefix & { readonly fate: Fate })[]
+  readonly rows: readonly JudgedRow[]
+  /** Whether any key is known to be a session, or has an entry that the operator has chosen. */
+  readonly hasFoundSessions: boolean
   readonly keptIndexes: readonly LogoutIndex[]
   readonly keptBytes: number
   readonly sessionsWithoutExpiry: number
@@ -72,67 +78,59 @@ export interface Recommendation {
 
 export type ChosenLists = { readonly [Name in ListName]?: PrefixList | undefined }
 
-/**
- * @param chosen The lists that the operator has given.
- * @param verdicts For rows of the survey. The default is `unsure`, or `cache` without `mayAcceptPossible`.
- */
+/** @param chosen The lists that the operator has given. */
 export function recommend(
   survey: MemcachedSurvey,
   chosen: ChosenLists = {},
-  mayAcceptPossible = true,
-  verdicts: ReadonlyMap<SurveyedPrefix, GroupVerdict> = new Map(),
+  { presumption = 'byEvidence', verdicts = new Map(), proven = [] }: Decisions = {},
 ): Recommendation {
-  const judged = survey.prefixes.map((row) => {
-    const isCache = !mayAcceptPossible || verdicts.get(row) === 'cache'
-    return { ...row, mayBeSessions: row.mayBeSessions && !isCache }
-  })
-  const declared = judged.filter(
-    (_, at) => verdicts.get(survey.prefixes[at] as SurveyedPrefix) === 'sessions',
-  )
+  const declared = survey.prefixes.filter((row) => verdicts.get(row) === 'sessions')
+  const recognized = proven.reduce(withEntry, listsFor(survey, chosen))
   const lists =
     survey.evictionCount === null
       ? NO_EVICTION
-      : completed(withDeclared(listsFor(survey, chosen), declared, judged), survey, chosen)
-  const rows = judged.map((row) => ({ ...row, fate: fateOf(row, lists) }))
-  const persistsSessions = rows.some(({ fate }) => fate === 'copy')
-  // The guess of a running server knows no answers.
-  const others = new Map([...verdicts].filter(([, verdict]) => verdict !== 'cache'))
-  if (persistsSessions && others.size < verdicts.size)
-    return recommend(survey, chosen, mayAcceptPossible, others)
-  const acceptsPossible = mayAcceptPossible && (persistsSessions || verdicts.size === 0)
+      : completed(withDeclared(recognized, declared, survey.prefixes), survey, chosen)
+  const provenLists = proven.reduce(withEntry, { evict: [ALL_KEYS], keep: [] })
+  const isSessions = (row: SurveyedPrefix): boolean =>
+    row.known
+      ? row.known.use === 'session'
+      : declared.includes(row) || fateOf(row, provenLists) === 'keep'
+  const knowsSessions = survey.prefixes.some(isSessions) || namesSessions(chosen)
+  const rows = judge(survey.prefixes, lists, verdicts, presumption, knowsSessions)
+
+  const copiesAny = rows.some(({ fate }) => fate === 'copy')
+  const acceptsPossible = presumption !== 'cache' && (copiesAny || verdicts.size === 0)
   const keepsAny = keptEntriesOf(lists).length > 0 || !coversPrefix(lists.evict, '')
-  const isAutomatic = !chosen.keep && !chosen.evict && chosen.keepId?.length !== 0
+  const fitsVolatile = keepsAny || !acceptsPossible
+  const isEvicting = lists.evict.length > 0
+  const persistsSessions = copiesAny || (isEvicting && !fitsVolatile && survey.hasSecrets)
   const indexes = neededIndexes(lists, survey)
-  const indexWarnings = indexes.filter(({ prefix }) => !isKept(prefix, lists)).map(indexWarning)
-  const isVolatile = lists.evict.length > 0 && (keepsAny || !acceptsPossible) && !persistsSessions
-  const lacksSessions = isAutomatic && acceptsPossible && !rows.some(hasSessions)
-  const noSessions = lacksSessions
-    ? [isVolatile || persistsSessions ? NO_SESSIONS : NOTHING_TO_KEEP]
-    : []
-  const unkept = declared.filter((row) => fateOf(row, lists) === 'copy')
-  const inseparable =
-    unkept.length > 0
-      ? [
-          `no entry can keep ${describeKeys(unkept)} without cached keys: give those sessions a prefix of their own`,
-        ]
-      : []
-  return {
+  const kept = rows.filter(({ fate }) => fate === 'keep')
+  const recommendation = {
     lists,
-    isVolatile,
+    isVolatile: isEvicting && fitsVolatile && !persistsSessions,
     persistsSessions,
     acceptsPossible,
     rows,
+    hasFoundSessions:
+      survey.prefixes.some((row) => isSessions(row) || row.partlyOf) ||
+      [...verdicts.values()].includes('both') ||
+      kept.some(({ known }) => !known),
     keptIndexes: indexes.filter(({ prefix }) => isKept(prefix, lists)),
-    keptBytes: sumOf(
-      rows.filter(({ fate }) => fate === 'keep'),
-      'bytes',
-    ),
-    sessionsWithoutExpiry: sumOf(rows.filter(hasSessions), 'itemsWithoutExpiry'),
-    warnings:
-      lists.evict.length === 0
-        ? []
-        : [...inseparable, ...warningsFor(rows, isAutomatic), ...noSessions, ...indexWarnings],
+    keptBytes: sumOf(kept, 'bytes'),
+    sessionsWithoutExpiry: sumOf(survey.prefixes.filter(isSessions), 'itemsWithoutExpiry'),
   }
+  const isAutomatic = !chosen.keep && !chosen.evict && chosen.keepId?.length !== 0
+  const unkeptIndexes = indexes.filter(({ prefix }) => !isKept(prefix, lists))
+  const warnings = isEvicting ? warningsFor({ ...recommendation, isAutomatic, unkeptIndexes }) : []
+  return { ...recommendation, warnings }
+}
+
+/** Any entry counts, unless we know that it selects something else, such as rate limits. */
+function namesSessions({ keep = [], keepId = [] }: ChosenLists): boolean {
+  const mayBeSessions = (prefix: string): boolean =>
+    (recognizePrefix(prefix)?.use ?? 'session') === 'session'
+  return keepId.length > 0 || prefixesOf(keep).some(mayBeSessions)
 }
 
 /**
@@ -189,17 +187,21 @@ function withDeclared(
   declared: readonly SurveyedPrefix[],
   rows: readonly SurveyedPrefix[],
 ): EvictionLists {
-  let { keep, keepId = [] } = lists
-  for (const { prefix, form, isFormShared, isPrefixShared } of declared) {
-    if (isFormShared || isPrefixShared) continue
-    const coversOtherRows = rows.some(
+  const coversOtherRows = (prefix: string): boolean =>
+    rows.some(
       (row) =>
         row.prefix.startsWith(prefix) && !declared.includes(row) && fateOf(row, lists) !== 'keep',
     )
-    if (form) keepId = addFormIfFits(keepId, form)
-    else if (prefix !== '' && !coversOtherRows) keep = addIfFits(keep, prefix)
-  }
-  return { ...lists, keep, keepId }
+  return declared
+    .filter(({ isFormShared, isPrefixShared }) => !isFormShared && !isPrefixShared)
+    .filter(({ prefix, form }) => form || (prefix !== '' && !coversOtherRows(prefix)))
+    .reduce(withEntry, { keepId: [], ...lists })
+}
+
+function withEntry(lists: EvictionLists, { prefix, form }: ProvenEntry): EvictionLists {
+  return form
+    ? { ...lists, keepId: addFormIfFits(lists.keepId ?? [], form) }
+    : { ...lists, keep: addIfFits(lists.keep, prefix) }
 }
 
 function addFormIfFits(list: PrefixList, form: string): PrefixList {
@@ -240,78 +242,4 @@ function neededIndexes(lists: EvictionLists, survey: MemcachedSurvey): LogoutInd
   const all = [...survey.logoutIndexes, ...logoutIndexesOf(prefixesOf(lists.keep))]
   const byPrefix = new Map(all.map((index) => [index.prefix, index]))
   return [...byPrefix.values()].filter(({ sessionPrefix }) => isKept(sessionPrefix, lists))
-}
-
-function indexWarning({ software, prefix }: LogoutIndex): string {
-  return `the sessions of ${software} are kept without their logout index, so a logout can leave the user logged in: name ${textOf(prefix)} in --keep, and not in --except`
-}
-
-function isKept(prefix: string, lists: EvictionLists): boolean {
-  return !new EvictionRule(lists).allowsKey(prefix)
-}
-
-export function fateOf(row: SurveyedPrefix, lists: EvictionLists): Fate {
-  const { prefix, form, known, mayBeSessions } = row
-  if (known?.use === 'sessionLock') return 'cache'
-  if (isKept(KeyForm.parse(form ?? '')?.example ?? prefix, lists)) return 'keep'
-  const isValuable = known ? needsKeeping(known) : mayBeSessions
-  return isValuable && !coversPrefix(namedCacheOf(lists), prefix) ? 'copy' : 'cache'
-}
-
-function warningsFor(rows: Recommendation['rows'], isAutomatic: boolean): string[] {
-  const warnings: string[] = []
-  const warnOf = (
-    isMeant: (row: (typeof rows)[number]) => unknown,
-    textFor: (keys: string) => string,
-  ): void => {
-    const those = rows.filter(isMeant)
-    if (those.length > 0) warnings.push(textFor(describeKeys(those)))
-  }
-  const evictable =
-    'They are copied and survive a restart, but as in memcached a flush or an eviction removes them'
-  warnOf(
-    ({ fate, known }) => fate === 'copy' && !known,
-    (keys) =>
-      `${keys} may be sessions, so --persist-sessions saves every key that looks like a session. ${evictable}. This can save half of a cache, such as its pages without the counter that purges them, and outdated pages then return after a restart`,
-  )
-  warnOf(
-    ({ fate, known }) => fate === 'copy' && known,
-    (keys) =>
-      isAutomatic
-        ? `not all prefixes fit into --keep, which leaves out ${keys}. ${evictable}. To keep them, use fewer or shorter prefixes; add one with a comma or a leading dash later, by raftcached config keep --add`
-        : `the chosen prefixes leave out ${keys}, which look like sessions or other lasting data. ${evictable}. To keep them, add them to --keep or --keep-id`,
-  )
-  warnOf(
-    ({ fate, known }) => fate === 'cache' && known?.use === 'session',
-    (keys) => `the sessions in ${keys} would be lost, because --evict or --except names them`,
-  )
-  warnOf(
-    ({ fate, partlyOf }) => fate === 'cache' && partlyOf,
-    (keys) => `${keys} are treated as cache, although some of them are sessions`,
-  )
-  warnOf(
-    ({ fate, known }) => fate === 'cache' && known?.use === 'lock',
-    (keys) =>
-      `the locks in ${keys} are neither copied nor kept, so that a restart or a flush frees the lock of a dead worker, as in memcached`,
-  )
-  return warnings
-}
-
-export function describeKeys(rows: readonly SurveyedPrefix[]): string {
-  const names = rows
-    .slice(0, NAMED_MAX)
-    .map(({ prefix, form }) => textOf(form ?? prefix) || 'no common prefix')
-  const more = rows.length > NAMED_MAX ? [`${rows.length - NAMED_MAX} more`] : []
-  return `${counted(sumOf(rows, 'items'), 'key')} (${listed([...names, ...more])})`
-}
-
-function hasSessions({ known, mayBeSessions }: SurveyedPrefix): boolean {
-  return mayBeSessions || known?.use === 'session'
-}
-
-function sumOf(
-  rows: readonly SurveyedPrefix[],
-  field: 'items' | 'bytes' | 'itemsWithoutExpiry',
-): number {
-  return rows.reduce((sum, row) => sum + row[field], 0)
 }

@@ -8,9 +8,9 @@ import {
 } from '../../protocol/cluster/eviction-settings.ts'
 import { commandsFor, keepAdviceFor } from '../../protocol/cluster/unprotected-keys.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
+import { fateOf } from './fates.ts'
 import type { SurveyedPrefix } from './key-groups.ts'
 import type { Peer } from './peer.ts'
-import { fateOf } from './recommendation.ts'
 import { survey } from './survey.ts'
 
 export interface SessionScan {
@@ -18,6 +18,10 @@ export interface SessionScan {
   readonly software: readonly string[]
   /** The sessions and possible sessions that are not kept. */
   readonly missed: readonly SurveyedPrefix[]
+  /** The kept forms that also match values which are no sessions. */
+  readonly tooWide: readonly SurveyedPrefix[]
+  /** Whether any key is a recognized session, or is kept by an entry that we cannot judge. */
+  readonly hasSessions: boolean
   /** These keep the recognized keys among them. */
   readonly commands: readonly string[]
   /** These keep the other keys, if the operator knows that they are sessions. */
@@ -29,12 +33,21 @@ export async function scanSessions(
   source: Peer,
   lists: EvictionLists,
 ): Promise<SessionScan> {
-  const { prefixes } = await survey(io, [source], prefixesIn(lists), formsOf(lists.keepId))
+  const forms = formsOf(lists.keepId)
+  const { prefixes } = await survey(io, [source], prefixesIn(lists), forms)
+  const kept = prefixes.filter((row) => fateOf(row, lists) === 'keep')
   const missed = prefixes.filter((row) => fateOf(row, lists) === 'copy')
   const found = missed.flatMap(({ known }) => known ?? [])
   return {
     software: softwareIn(prefixes),
     missed,
+    tooWide: kept.filter(
+      ({ form, partlyOf, isFormShared }) =>
+        (partlyOf || isFormShared) && forms.some(({ text }) => text === form),
+    ),
+    hasSessions:
+      prefixes.some(({ known, partlyOf }) => known?.use === 'session' || partlyOf) ||
+      (lists.evict.length > 0 && kept.some(({ known }) => !known)),
     commands:
       keepAdviceFor({ keep: lists.keep, except: lists.except ?? [], found, isVolatile: false })
         ?.commands ?? [],

@@ -3,9 +3,11 @@
 import { textOf } from '../../protocol/latin1.ts'
 import { withCompanions } from '../../protocol/programs/session-values.ts'
 import { counted, sizeText } from '../../protocol/words.ts'
+import type { Fate, JudgedRow } from './fates.ts'
 import type { SurveyedPrefix } from './key-groups.ts'
-import type { Fate, Recommendation } from './recommendation.ts'
+import type { Recommendation } from './recommendation.ts'
 import type { MemcachedSurvey } from './survey.ts'
+import { groupByUser, sumOf } from './user-groups.ts'
 
 /** Smaller groups of cached items are omitted. */
 const ROWS_MAX = 30
@@ -41,7 +43,7 @@ export function surveyReport(survey: MemcachedSurvey, recommendation: Recommenda
   const { keptBytes, sessionsWithoutExpiry } = recommendation
   const line = (items: string, bytes: string, fate: string, prefix: string): string =>
     `${items.padStart(10)} ${bytes.padStart(10)}  ${fate.padEnd(6)}  ${prefix}`
-  const rows = recommendation.rows.filter(
+  const rows = joinedByUser(recommendation.rows).filter(
     ({ known, fate }, at) => known || fate !== 'cache' || at < ROWS_MAX,
   )
   const share = Math.round((100 * keptBytes) / limitBytes)
@@ -74,6 +76,23 @@ export function surveyReport(survey: MemcachedSurvey, recommendation: Recommenda
     ...(sessionsWithoutExpiry > 0 ? [`Sessions that never expire: ${sessionsWithoutExpiry}.`] : []),
     ...describeEvictions(evictionCount),
   ]
+}
+
+/** Kept rows stay apart, because each has its own entry. @returns the largest first. */
+function joinedByUser(rows: readonly JudgedRow[]): JudgedRow[] {
+  const joined = (fate: Fate, mayBeSessions: boolean): JudgedRow[] =>
+    groupByUser(rows.filter((row) => row.fate === fate && row.mayBeSessions === mayBeSessions)).map(
+      ({ name, rows: members }) => ({
+        ...(members[0] as JudgedRow),
+        [members[0]?.form ? 'form' : 'prefix']: name,
+        items: sumOf(members, 'items'),
+        bytes: sumOf(members, 'bytes'),
+      }),
+    )
+  return [
+    ...rows.filter(({ fate }) => fate === 'keep'),
+    ...[true, false].flatMap((may) => [...joined('copy', may), ...joined('cache', may)]),
+  ].sort((a, b) => b.bytes - a.bytes)
 }
 
 function describeEvictions(count: number | null): string[] {

@@ -6,6 +6,7 @@ import {
   changedVariables,
   chosenLists,
   describeModes,
+  rejectsVolatileCache,
   resolveOptions,
   settingsFor,
 } from '../../../src/procedures/settings.ts'
@@ -87,12 +88,13 @@ test('well-known sessions are kept, and their locks are not', async () => {
 })
 
 test.each([
-  { keys: [ID], before: '', survivors: 'sessions and possible sessions' },
-  { keys: [PHP + ID, ID], before: MODES, survivors: 'sessions and possible sessions' },
+  { keys: [ID], before: '', survivors: 'keys that look like sessions' },
+  { keys: [PHP + ID, ID], before: MODES, survivors: 'only kept keys' },
+  { keys: [PHP + ID, `sess_${ID}`], before: MODES, survivors: 'keys that look like sessions' },
   {
     keys: [PHP + ID],
     before: 'RAFTCACHED_PERSIST_SESSIONS=1',
-    survivors: 'sessions and possible sessions',
+    survivors: 'keys that look like sessions',
   },
   { keys: [PHP + ID], before: 'RAFTCACHED_PERSIST_SESSIONS=0', survivors: 'only kept keys' },
   { keys: [ID], before: 'RAFTCACHED_PERSIST_SESSIONS=0', survivors: 'all keys' },
@@ -105,17 +107,19 @@ test.each([
 })
 
 test('possible sessions that the operator has rejected are volatile, also after an earlier takeover', async () => {
-  const recommendation = recommend(await surveyOf([ID]), {}, false)
+  const recommendation = recommend(await surveyOf([ID]), {}, { presumption: 'cache' })
   expect(recommendation.rows).toMatchObject([{ fate: 'cache' }])
-  expect(recommendation.warnings).toEqual([])
+  expect(recommendation.warnings).toEqual([expect.stringContaining('may be lost')])
   expect(settingsFor(sourcesOf('RAFTCACHED_PERSIST_SESSIONS=1'), recommendation)).toMatchObject({
     volatileCache: '1',
     persistSessions: '',
   })
 })
 
-test('the volatile cache of an earlier takeover ends if other keys may be sessions', async () => {
-  expect(await environmentFor([PHP + ID, ID], MODES)).toContain('RAFTCACHED_VOLATILE_CACHE=\n')
+test('the volatile cache of an earlier takeover ends if other keys are named as sessions', async () => {
+  expect(await environmentFor([PHP + ID, `sess_${ID}`], MODES)).toContain(
+    'RAFTCACHED_VOLATILE_CACHE=\n',
+  )
 })
 
 test('existing settings override the survey, and flags override both', async () => {
@@ -142,4 +146,15 @@ test('with -M, no mode is set', async () => {
   const config = { disableEvictions: true }
   expect(await environmentFor([PHP + ID], '', {}, config)).toBe('')
   expect(await environmentFor([], MODES, {}, config)).toBe(MODES.replace(/=.*/g, '='))
+})
+
+test.each([
+  ['', false],
+  [MODES, false],
+  ['RAFTCACHED_PERSIST_SESSIONS=0', false],
+  ['RAFTCACHED_PERSIST_SESSIONS=1', true],
+  ['RAFTCACHED_VOLATILE_CACHE=0', true],
+  ['RAFTCACHED_CACHE_MODE=0', true],
+])('%j rejects the volatile cache: %s', (environment, expected) => {
+  expect(rejectsVolatileCache(sourcesOf(environment))).toBe(expected)
 })

@@ -91,6 +91,7 @@ export async function runModelCommand(
     warn: say,
     confirm: async () => {},
     choose: async (_, [first]) => first,
+    askSecret: async () => '',
   })
   await completeIn(world, 'a command', () => {
     procedure(run)

@@ -219,6 +219,7 @@ export async function checkContractCase({ check }: ContractCase, host: ServiceHo
     note: ignore,
     warn: ignore,
     choose: async (_, [first]) => first,
+    askSecret: async () => '',
     confirm: ignore,
   })
   await check(host, run).finally(() => run.closeAll())

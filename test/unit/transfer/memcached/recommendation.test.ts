@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { mayBeSession } from '../../../../src/protocol/programs/possible-sessions.ts'
+import type { Presumption } from '../../../../src/transfer/memcached/fates.ts'
 import {
   type ChosenLists,
   modeFlagsOf,
@@ -18,6 +19,7 @@ const LARAVEL = 'laravel_cache_:Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSdH8gJ2fQx'
 const DIGEST = 'Zk3_v9Xq-2Mc7Lz8B4nT6r0Wy5uE1-SdH8gJ2fQx_7w'
 const SAML = `.session.${HEX}`
 const INDEX = '.saml.LogoutStore.'
+const VOLATILE = '--cache-mode --volatile-cache --when-full evict'
 const PERSISTING = '--cache-mode --persist-sessions --when-full evict'
 
 async function adviceFor(...args: Parameters<typeof surveyOf>) {
@@ -64,10 +66,76 @@ test('the cache is volatile if all sessions are kept', async () => {
 
 test('neither a known session nor many pages hide a possible session', async () => {
   const pages = Array.from({ length: 30_000 }, (_, at) => `page:${at}`)
-  const { flags, warnings, isCopied } = await adviceFor([RAILS, ...pages, LARAVEL])
-  expect(flags).toBe(`--keep _session_id: ${PERSISTING}`)
-  expect(warnings).toEqual([expect.stringContaining('may be sessions')])
-  expect([RAILS, LARAVEL, 'page:1'].map(isCopied)).toEqual([true, true, false])
+  const { flags, warnings } = await adviceFor([RAILS, ...pages, LARAVEL])
+  expect(flags).toBe(`--keep _session_id: ${VOLATILE}`)
+  expect(warnings).toEqual([
+    expect.stringMatching(/another program's sessions among 1 key .*lost now and at each restart/),
+  ])
+})
+
+test('a script still gets the possible sessions beside the known sessions', async () => {
+  const found = await surveyOf([RAILS, 'page:1', LARAVEL])
+  const recommendation = recommend(found, {}, { presumption: 'unsure' })
+  expect(modeFlagsOf(recommendation).join(' ')).toBe(`--keep _session_id: ${PERSISTING}`)
+  const { includes } = selectSurviving(recommendation.lists)
+  expect([RAILS, LARAVEL, 'page:1'].map(includes)).toEqual([true, true, false])
+})
+
+test.each([
+  [[`sess_${HEX}`], true],
+  [['session:17'], true],
+  [[`${HEX}_session`], true],
+  [['app:sid:1', 'app:sid:2'], true],
+  [[`query:${HEX}`], false],
+  [['page:1', 'page:2', 'page:jam-session', 'page:session-notes'], false],
+])('beside known sessions, %j persist only if their name says so: %s', async (keys, expected) => {
+  expect((await adviceFor([RAILS, 'menu', ...keys])).persistsSessions).toBe(expected)
+})
+
+test('rate limits are no sessions, whether recognized or named', async () => {
+  const found = await surveyOf(['rlflx:10.0.0.1', LARAVEL])
+  for (const chosen of [{}, { keep: ['rlflx:'] }])
+    expect(recommend(found, chosen)).toMatchObject({
+      persistsSessions: true,
+      hasFoundSessions: false,
+    })
+})
+
+test.each<[string[], ChosenLists, Presumption]>([
+  [[], {}, 'byEvidence'],
+  [['page:1'], {}, 'cache'],
+  [[`last_commit:${HEX}`], {}, 'byEvidence'],
+  [[`last_commit:${HEX}`], {}, 'unsure'],
+  [['page:1'], { keep: ['sesion:'] }, 'unsure'],
+])(
+  'warns that no session is among %j, with %j and the presumption %s',
+  async (keys, chosen, presumption) => {
+    const { warnings } = recommend(await surveyOf(keys), chosen, { presumption })
+    expect(warnings.at(-1)).toMatch(/^no key looks like a session.*may be lost.*--cookie/)
+  },
+)
+
+test('cached keys without an expiry are not counted as sessions', async () => {
+  const { sessionsWithoutExpiry } = await adviceFor([RAILS, `query:${HEX}`], { expiresS: -1 })
+  expect(sessionsWithoutExpiry).toBe(1)
+})
+
+test.each([
+  `mod_ssl-sess:${HEX}${HEX}`,
+  `gnutls_session:${HEX}${HEX}`,
+  `mod_gnutls:www.example.org:443.${HEX.toUpperCase()}`,
+  `authn-socache:${HEX}`,
+  `h2o:ssl-session-cache:${DIGEST}`,
+  `nghttpx:tls-session-cache:${HEX}${HEX}`,
+])('%s never reaches the disk on a guess', async (secret) => {
+  for (const others of [[], [RAILS], [LARAVEL], [`sess_${HEX}`]]) {
+    for (const presumption of ['byEvidence', 'unsure'] as const) {
+      const found = await surveyOf([secret, ...others])
+      const { lists, isVolatile, persistsSessions } = recommend(found, {}, { presumption })
+      expect(isVolatile || persistsSessions).toBe(true)
+      expect(selectSurviving(lists).includes(secret)).toBe(false)
+    }
+  }
 })
 
 test('sessions whose prefixes do not fit are copied, and eviction stays on', async () => {
@@ -94,8 +162,10 @@ test('the lock of a CodeIgniter session is neither kept nor copied', async () =>
 
 test('chosen lists decide on possible sessions', async () => {
   const found = await surveyOf([`a${HEX}`, `b${HEX}`], { configured: ['a', 'b'] })
-  const fates = (chosen: ChosenLists) => recommend(found, chosen).rows.map(({ fate }) => fate)
-  expect(fates({ keep: ['a'] })).toEqual(['keep', 'copy'])
+  const fates = (chosen: ChosenLists, presumption?: Presumption) =>
+    recommend(found, chosen, { presumption }).rows.map(({ fate }) => fate)
+  expect(fates({ keep: ['a'] })).toEqual(['keep', 'cache'])
+  expect(fates({ keep: ['a'] }, 'unsure')).toEqual(['keep', 'copy'])
   expect(fates({ evict: ['b'] })).toEqual(['keep', 'cache'])
 })
 

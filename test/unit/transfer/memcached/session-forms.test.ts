@@ -1,7 +1,9 @@
 /** What the dry run and the takeover propose for sessions without a prefix. */
+import { deflateSync, gzipSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { EvictionRule } from '../../../../src/server/keystore/evictable.ts'
-import { type GroupVerdict, recommend } from '../../../../src/transfer/memcached/recommendation.ts'
+import type { GroupVerdict } from '../../../../src/transfer/memcached/fates.ts'
+import { recommend } from '../../../../src/transfer/memcached/recommendation.ts'
 import { surveyReport } from '../../../../src/transfer/memcached/survey-report.ts'
 import { digestsUnder, PROGRAMS, programOf, sessionsOf } from '../../../support/session-samples.ts'
 import { surveyOf } from '../../../support/survey.ts'
@@ -16,7 +18,7 @@ async function adviceFor(
   const found = await surveyOf([...Object.keys(values), ...others], { values })
   const undecided = found.prefixes.filter(({ mayBeSessions }) => mayBeSessions)
   const verdicts = new Map(verdict ? undecided.map((row) => [row, verdict]) : [])
-  const recommendation = recommend(found, {}, true, verdicts)
+  const recommendation = recommend(found, {}, { verdicts })
   const printed = [...surveyReport(found, recommendation), ...recommendation.warnings].join('\n')
   return { ...recommendation, forms: recommendation.lists.keepId ?? [], printed }
 }
@@ -35,6 +37,27 @@ test('a session is recognized although its ID has a comma near the end', async (
   const key = 'qycWHcQjr3QirYuvcBPDRf0oc5VizSx,HY9zwKBDPcjwknAw'
   const { forms } = await adviceFor({ [key]: programOf('{php64:48}').value(key) })
   expect(forms).toEqual(['{php64:48}'])
+})
+
+test.each<[string, (value: Buffer) => Buffer]>([
+  ['zlib', (value) => deflateSync(value)],
+  ['zlib at its fastest', (value) => deflateSync(value, { level: 1 })],
+  [
+    'zlib after a length',
+    (value) => Buffer.concat([Buffer.from([120, 1, 0, 0]), deflateSync(value)]),
+  ],
+  ['gzip', (value) => gzipSync(value)],
+])('a session is recognized although it is compressed with %s', async (_, compress) => {
+  const roundcube = programOf('{hex:32}')
+  for (const rest of ['', digestsUnder('', 16, 2_000).join(), ' '.repeat(20_000_000)]) {
+    const value = compress(Buffer.from(roundcube.value('') + rest)).toString('latin1')
+    expect((await adviceFor({ [roundcube.key()]: value })).forms).toEqual(['{hex:32}'])
+  }
+})
+
+test('a value that only begins like a compressed value is no session', async () => {
+  const [key] = digestsUnder('', 16, 1)
+  expect((await adviceFor({ [key]: '\x78\x9c\xff\xff broken' })).forms).toEqual([])
 })
 
 test('the sessions of all programs are kept together', async () => {
@@ -82,6 +105,7 @@ test('a cached page that has the word of a session is no session', async () => {
 test.each<[GroupVerdict, object]>([
   ['unsure', { forms: [], persistsSessions: true, isVolatile: false }],
   ['sessions', { forms: [LARAVEL.form], persistsSessions: false, isVolatile: true }],
+  ['both', { forms: [], persistsSessions: true, printed: expect.stringContaining('a prefix') }],
   ['cache', { forms: [], persistsSessions: false, isVolatile: true }],
 ])('encrypted sessions follow the answer %s', async (verdict, expected) => {
   const keys = Object.keys(sessionsOf(LARAVEL, 20))
@@ -91,7 +115,7 @@ test.each<[GroupVerdict, object]>([
 test('keys that the fallback persists are not shown as cached, whatever the answer', async () => {
   const found = await surveyOf([...digestsUnder('a:', 16, 3), ...digestsUnder('b:', 16, 3)])
   const verdicts = new Map(found.prefixes.slice(1).map((row) => [row, 'cache' as const]))
-  const { rows } = recommend(found, {}, true, verdicts)
+  const { rows } = recommend(found, {}, { verdicts })
   expect(rows.map(({ fate }) => fate)).toEqual(['copy', 'copy'])
 })
 

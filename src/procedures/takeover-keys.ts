@@ -1,0 +1,199 @@
+/** Shows the keys of memcached, and lets the operator say which of them are sessions. It changes nothing. */
+
+import { formsOf, prefixesIn } from '../protocol/cluster/eviction-settings.ts'
+import { printableMessage } from '../protocol/printable.ts'
+import { KeyForm } from '../protocol/programs/key-forms.ts'
+import { needsKeeping } from '../protocol/programs/known-keys.ts'
+import { mustSurvive } from '../protocol/programs/possible-sessions.ts'
+import { Cookie } from '../transfer/cookie/cookie.ts'
+import {
+  describeEntry,
+  describeFound,
+  describeNotFound,
+  isSafe,
+} from '../transfer/cookie/report.ts'
+import { entryOf, type FoundSession, findSessions } from '../transfer/cookie/search.ts'
+import { retrying } from '../transfer/memcached/copy.ts'
+import type { GroupVerdict, Presumption } from '../transfer/memcached/fates.ts'
+import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
+import type { Peer } from '../transfer/memcached/peer.ts'
+import type {
+  ChosenLists,
+  ProvenEntry,
+  Recommendation,
+} from '../transfer/memcached/recommendation.ts'
+import { recommend } from '../transfer/memcached/recommendation.ts'
+import { type MemcachedSurvey, survey } from '../transfer/memcached/survey.ts'
+import { surveyReport } from '../transfer/memcached/survey-report.ts'
+import { describeNames, groupByUser, sumOf } from '../transfer/memcached/user-groups.ts'
+import type { Operator, ProcedureRun } from './run.ts'
+
+const ABOUT_COOKIE = `No key looks like a session of a known program, but your browser can show which keys are sessions.
+Log in to your site, and copy the session cookie from the browser's developer tools. It is neither shown nor stored.`
+const ASK_COOKIE = 'Paste the cookie, or press Enter to go on without it: '
+const ABOUT_QUESTIONS = `Some programs store sessions under random keys, and others store their cache that way. Say what these keys are:
+  sessions  are kept, so that neither a restart nor a flush removes them
+  cache     is lost now and at each restart, as with memcached
+  both      if sessions and cache have the same form; such keys survive a restart, but not a flush
+  unsure    likewise`
+const VERDICTS: readonly GroupVerdict[] = ['sessions', 'cache', 'both', 'unsure']
+/** The last question covers all smaller groups. */
+const QUESTIONS_MAX = 10
+const TREAT_AS_CACHE =
+  'if the keys marked "copied" are only cache, add --no-possible-sessions, and a restart removes them'
+
+export interface KeyRequest {
+  readonly memcached: Peer
+  readonly chosen: ChosenLists
+  readonly presumption: Presumption
+  /** The memory limit of the new server. */
+  readonly limitBytes: number
+  /** The session cookie, if the operator has given one already. */
+  readonly cookie?: string | undefined
+}
+
+export interface KeyChoice {
+  readonly found: MemcachedSurvey
+  readonly recommendation: Recommendation
+  /** The keys of the operator's cookie. */
+  readonly sessions: readonly FoundSession[]
+}
+
+export async function chooseKeys(run: ProcedureRun, request: KeyRequest): Promise<KeyChoice> {
+  const { operator } = run
+  const { chosen, presumption } = request
+  const verdicts = new Map<SurveyedPrefix, GroupVerdict>()
+  const proven: ProvenEntry[] = []
+  let found = await surveyWith(run, request, proven)
+  const current = (): Recommendation => recommend(found, chosen, { presumption, verdicts, proven })
+  let shown = ''
+  const showIfChanged = (): void => {
+    const report = surveyReport(found, current())
+    if (String(report) !== shown) for (const line of report) operator.say(line)
+    shown = String(report)
+  }
+  showIfChanged()
+
+  const { lists, hasFoundSessions } = current()
+  const sessions = await askCookie(run, request, !hasFoundSessions && lists.evict.length > 0)
+  const answers = new Map<FoundSession, GroupVerdict>()
+  for (const session of sessions) {
+    operator.say(describeFound(session))
+    const modes = { ...current(), isCacheMode: true }
+    if (isSafe(session, modes) || (session.known && !needsKeeping(session.known))) continue
+    const entry = entryOf(session)
+    const verdict = await askAboutEntry(operator, session)
+    if (entry && verdict === 'sessions') proven.push(entry)
+    else answers.set(session, verdict)
+  }
+  if (proven.length > 0) found = await surveyWith(run, request, proven)
+  for (const [{ key }, verdict] of answers) {
+    const row = possibleRowOf(key, found)
+    if (row) verdicts.set(row, verdict)
+  }
+  showIfChanged()
+
+  const undecided = recommend(found, chosen, { presumption: 'unsure', proven }).rows.flatMap(
+    ({ fate, known }, at) => (fate === 'copy' && !known ? (found.prefixes[at] ?? []) : []),
+  )
+  const asked = presumption === 'cache' ? [] : undecided.filter((row) => !verdicts.has(row))
+  for (const [at, rows] of questionsFor(asked).entries()) {
+    const judged = current().rows
+    const isCache = rows.every((row) => judged[found.prefixes.indexOf(row)]?.verdict === 'cache')
+    const presumed = isCache ? 'cache' : 'unsure'
+    const introduction = at === 0 ? `${ABOUT_QUESTIONS}\n` : ''
+    const verdict = await operator.choose(introduction + questionOn(rows), beginningWith(presumed))
+    if (verdict !== presumed) for (const row of rows) verdicts.set(row, verdict)
+  }
+  showIfChanged()
+
+  const recommendation = current()
+  for (const warning of recommendation.warnings) operator.warn(warning)
+  const isGuess = recommendation.rows.some(
+    ({ fate, verdict }) => fate === 'copy' && verdict === 'unsure',
+  )
+  if (isGuess && presumption === 'unsure') operator.warn(TREAT_AS_CACHE)
+  if (recommendation.acceptsPossible || !recommendation.persistsSessions)
+    return { found, recommendation, sessions }
+  throw new Error(
+    'without possible sessions, a restart would lose the keys marked "copied": add their prefixes to --keep, or to --except',
+  )
+}
+
+async function surveyWith(
+  { io }: ProcedureRun,
+  { memcached, chosen, limitBytes }: KeyRequest,
+  proven: readonly ProvenEntry[],
+): Promise<MemcachedSurvey> {
+  const prefixes = [
+    ...prefixesIn(chosen),
+    ...proven.flatMap((each) => (each.form ? [] : each.prefix)),
+  ]
+  const forms = [
+    ...formsOf(chosen.keepId),
+    ...proven.flatMap(({ form = '' }) => KeyForm.parse(form) ?? []),
+  ]
+  const found = await retrying(io, [memcached], () => survey(io, [memcached], prefixes, forms))
+  return { ...found, limitBytes }
+}
+
+/** @param isOffered Whether to ask for a cookie until a key is found. */
+async function askCookie(
+  { io, operator }: ProcedureRun,
+  { memcached, cookie: given }: KeyRequest,
+  isOffered: boolean,
+): Promise<FoundSession[]> {
+  const ask = async (introduction: string): Promise<string> =>
+    isOffered ? operator.askSecret(introduction + ASK_COOKIE) : ''
+  for (let typed = given ?? (await ask(`${ABOUT_COOKIE}\n`)); typed !== ''; typed = await ask('')) {
+    const cookie = new Cookie(typed)
+    const sessions = await retrying(io, [memcached], () => findSessions(memcached, cookie))
+    if (sessions.length > 0) return sessions
+    for (const line of describeNotFound(cookie)) operator.say(line)
+  }
+  return []
+}
+
+/** The cookie has shown that some of the keys are sessions, but not that all of them are. */
+async function askAboutEntry(operator: Operator, session: FoundSession): Promise<GroupVerdict> {
+  const { known, entry } = session
+  for (const line of describeEntry(session)) operator.say(line)
+  if (!known && !entry) return 'both'
+  if (known && !known.form) return 'sessions'
+  const answers = entry?.isShared
+    ? (['both', 'sessions', 'cache'] as const)
+    : (['sessions', 'both', 'cache'] as const)
+  return operator.choose('Are such keys sessions, both sessions and cache, or only cache?', answers)
+}
+
+/** The row that has counted this key as a possible session. */
+function possibleRowOf(key: string, { prefixes }: MemcachedSurvey): SurveyedPrefix | undefined {
+  const rows = mustSurvive(key) ? prefixes.filter(({ mayBeSessions }) => mayBeSessions) : []
+  const byPrefix = rows.filter(({ prefix, form }) => !form && key.startsWith(prefix))
+  return (
+    rows.find(({ form = '' }) => KeyForm.parse(form)?.matches(key)) ??
+    byPrefix.sort((a, b) => b.prefix.length - a.prefix.length)[0]
+  )
+}
+
+/** The likely sessions come first, because the answer about those changes the default for the others. */
+function questionsFor(rows: readonly SurveyedPrefix[]): (readonly SurveyedPrefix[])[] {
+  const isLikely = (row: SurveyedPrefix): boolean => Boolean(row.isNamedSessions || row.partlyOf)
+  const groups = [rows.filter(isLikely), rows.filter((row) => !isLikely(row))]
+    .flatMap((those) => groupByUser(those))
+    .map((group) => group.rows)
+  const rest = groups.splice(QUESTIONS_MAX - 1).flat()
+  return rest.length > 0 ? [...groups, rest] : groups
+}
+
+function questionOn(rows: readonly SurveyedPrefix[]): string {
+  const software = rows.find(({ partlyOf }) => partlyOf)?.partlyOf
+  const hint = software ? ` Some of them are sessions of ${software}.` : ''
+  const count = sumOf(rows, 'items')
+  const names = printableMessage(describeNames(rows))
+  return `What ${count === 1 ? 'is this key' : `are these ${count} keys`} (${names})?${hint}`
+}
+
+function beginningWith(first: GroupVerdict): [GroupVerdict, ...GroupVerdict[]] {
+  return [first, ...VERDICTS.filter((each) => each !== first)]
+}

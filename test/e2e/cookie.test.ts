@@ -1,0 +1,68 @@
+/** `raftcached usage --cookie` shows whether a session is kept, and never shows the session's ID. */
+import { spawnSync } from 'node:child_process'
+import { expect, test } from 'vitest'
+import { startStandalone } from '../support/fixtures.ts'
+import { commandPath } from '../support/processes.ts'
+import { runCli } from '../support/run-cli.ts'
+import { digestsUnder } from '../support/session-samples.ts'
+import { KEYS, Terminal } from '../support/terminal.ts'
+
+const VOLATILE = ['--cache-mode', '--volatile-cache']
+
+async function startSite() {
+  const server = await startStandalone(...VOLATILE)
+  const [sessions, pages] = [digestsUnder('', 8, 5), digestsUnder('last_commit:', 32, 5)]
+  const client = await server.connect()
+  for (const key of [...sessions, ...pages])
+    expect(await client.request(`set ${key} 0 0 1\r\nx\r\n`)).toBe('STORED')
+  client.close()
+  const command = [commandPath('store'), 'usage', '--cookie', '--server', server.address]
+  const check = (input: string | Buffer) =>
+    spawnSync(process.execPath, command, { input, encoding: 'utf8' })
+  return { server, sessions, pages, command, check }
+}
+
+test('the proposed entry keeps the sessions through a flush and a crash', async () => {
+  const { server, sessions, pages, check } = await startSite()
+  const cookie = `Cookie: lang=en-US; i_like=${sessions[0]}\r\n`
+  const before = check(cookie)
+  expect([before.status, before.stdout]).toEqual([1, expect.stringContaining('is not kept')])
+  const [, ...words] = /raftcached config .*/.exec(before.stdout)[0].replaceAll("'", '').split(' ')
+  await runCli('store', [...words, '--server', server.address])
+
+  await runCli('client', ['flush', '--server', server.address])
+  await server.kill()
+  await server.start(...VOLATILE)
+  const after = check(Buffer.from(`\ufeff${cookie}`, 'utf16le'))
+  expect([after.status, after.stdout]).toEqual([
+    0,
+    expect.stringContaining('survives a restart and a flush'),
+  ])
+  expect(check(pages[0].slice(-64))).toMatchObject({
+    status: 1,
+    stdout: expect.stringContaining('No key has'),
+  })
+  expect([before, after].flatMap(({ output }) => output).join()).not.toContain(sessions[0])
+})
+
+test('empty or endless input gets an error', async () => {
+  const { check } = await startSite()
+  expect(check('\n')).toMatchObject({
+    status: 1,
+    stderr: expect.stringContaining('no cookie was given'),
+  })
+  expect(check('x'.repeat(70_000)).stderr).toContain('too long for a cookie')
+})
+
+test('a terminal does not echo the cookie', async () => {
+  const { sessions, command } = await startSite()
+  const terminal = new Terminal([process.execPath, ...command])
+  try {
+    await terminal.until('Paste the session cookie')
+    terminal.type(sessions[0], KEYS.enter)
+    expect(await terminal.until('{hex:16}')).not.toContain(sessions[0])
+    expect(await terminal.ended()).toBe(1)
+  } finally {
+    await terminal.kill()
+  }
+})

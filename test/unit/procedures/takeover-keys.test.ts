@@ -1,0 +1,121 @@
+/** The takeover's conversation about the keys of memcached. */
+import { expect, test } from 'vitest'
+import { chooseKeys } from '../../../src/procedures/takeover-keys.ts'
+import { modeFlagsOf } from '../../../src/transfer/memcached/recommendation.ts'
+import { digestsUnder } from '../../support/session-samples.ts'
+import { memcachedWith, SURVEY_IO } from '../../support/survey.ts'
+
+const PHP = 'memc.sess.key.8kq2v0d7m1c5r9t3b6n4h0j2la'
+
+/** @param typed The operator's answers. An empty answer, or none, accepts the default. */
+async function converse(keys: string[], typed: string[] = [], request = {}) {
+  const [screen, questions]: string[][] = [[], []]
+  const say = (line: string) => screen.push(line)
+  const operator = {
+    say,
+    warn: say,
+    async askSecret(question: string) {
+      questions.push(question)
+      return typed.shift() ?? ''
+    },
+    async choose(question: string, answers: string[]) {
+      questions.push(`${question} ${answers[0]}`)
+      const answer = typed.shift() || answers[0]
+      expect(answers).toContain(answer)
+      return answer
+    },
+  }
+  const { recommendation } = await chooseKeys(
+    { io: SURVEY_IO, operator },
+    {
+      memcached: memcachedWith(keys),
+      chosen: {},
+      presumption: 'byEvidence',
+      limitBytes: 2 ** 20,
+      ...request,
+    },
+  )
+  return {
+    flags: modeFlagsOf(recommendation).join(' '),
+    screen: screen.join('\n'),
+    questions: questions.map((text) => text.split('\n').at(-1)),
+  }
+}
+
+test('beside known sessions, Enter leaves the other keys behind, and the screen says so', async () => {
+  const { flags, screen, questions } = await converse([PHP, ...digestsUnder('query:', 16, 1)])
+  expect(questions).toEqual(['What is this key (query:{hex:32})? cache'])
+  expect(flags).toContain('--volatile-cache')
+  expect(screen).toMatch(/query:\{hex:32\}.*lost now and at each restart, as with memcached/)
+})
+
+test.each([
+  [['1', '2', '317'], '*:IMAP:mailboxes.{hex:32}'],
+  [['alice', 'bob', 'carol', 'dave'], '*:IMAP:mailboxes.{hex:32}'],
+  [['alice@example.org', 'bob@example.org'], '*@example.org:IMAP:mailboxes.{hex:32}'],
+])('one question and one row cover the keys of the users %j', async (users, name) => {
+  const keys = users.flatMap((user) => digestsUnder(`${user}:IMAP:mailboxes.`, 16, 2))
+  const { questions, screen } = await converse([PHP, ...keys])
+  expect(questions).toEqual([`What are these ${keys.length} keys (${name})? cache`])
+  expect(screen.match(/cached .*IMAP/g)).toHaveLength(1)
+  expect((await converse([PHP, ...keys], ['sessions'])).screen).toContain('has no wildcard')
+})
+
+test('groups with different names get questions of their own', async () => {
+  const keys = ['a', 'b', 'c', 'd', 'e'].flatMap((name) => digestsUnder(`app:${name}:`, 16, 2))
+  expect((await converse([PHP, ...keys])).questions).toHaveLength(5)
+})
+
+test('without known sessions, the cookie comes first, and makes the other keys cache', async () => {
+  const sessions = digestsUnder('', 8, 20)
+  const keys = [...sessions, ...digestsUnder('last_commit:', 32, 20)]
+  const typed = ['an-expired-cookie', `i_like=${sessions[3]}`]
+  const { flags, screen, questions } = await converse(keys, typed)
+  expect(questions).toEqual([
+    expect.stringContaining('Paste the cookie'),
+    expect.stringContaining('Paste the cookie'),
+    expect.stringMatching(/^Are such keys.* sessions$/),
+    'What are these 20 keys (last_commit:{hex:64})? cache',
+  ])
+  expect(flags).toBe('--keep-id {hex:16} --cache-mode --volatile-cache --when-full evict')
+  expect(screen).toMatch(/ 20 .* kept +\{hex:16\}/)
+  expect(screen).not.toContain('no key looks like a session')
+  expect(screen).not.toContain(sessions[3])
+})
+
+test('without a cookie, the keys persist, and the screen promises nothing', async () => {
+  const { flags, screen, questions } = await converse(digestsUnder('last_commit:', 32, 20))
+  expect(questions.at(-1)).toMatch(/ unsure$/)
+  expect(flags).toContain('--persist-sessions')
+  expect(screen).toContain('your sessions may be lost')
+})
+
+test('a group that the operator calls sessions makes cache the default for the next group', async () => {
+  const keys = [...digestsUnder('query:', 16, 9), ...digestsUnder('sess:', 16, 2)]
+  const { flags, questions } = await converse(keys, ['', 'sessions'])
+  expect(questions.slice(1)).toEqual([
+    'What are these 2 keys (sess:{hex:32})? unsure',
+    'What are these 9 keys (query:{hex:32})? cache',
+  ])
+  expect(flags).toContain('--volatile-cache')
+})
+
+test('sessions with the form of the cache persist beside known sessions, and need a prefix', async () => {
+  const keys = digestsUnder('', 16, 9)
+  for (const request of [{}, { cookie: keys[0] }]) {
+    const { flags, screen, questions } = await converse([PHP, ...keys], ['both'], request)
+    expect([questions.length, flags.includes('--keep-id')]).toEqual([1, false])
+    expect(flags).toContain('--persist-sessions')
+    expect(screen).toContain('give those sessions a prefix of their own')
+  }
+})
+
+test('a script copies possible sessions, and learns the flag that treats them as cache', async () => {
+  const keys = [PHP, ...digestsUnder('query:', 16, 3)]
+  const released = await converse(keys, [], { presumption: 'unsure' })
+  expect(released.flags).toContain('--persist-sessions')
+  expect(released.screen).toContain('--no-possible-sessions')
+  const advised = await converse(keys, [], { presumption: 'cache' })
+  expect([advised.flags.includes('--volatile-cache'), advised.questions]).toEqual([true, []])
+  expect(advised.screen).toContain('lost now and at each restart')
+})

@@ -1,0 +1,184 @@
+/** A cookie finds the key of its session, and the entry for such keys, without any knowledge of the program. */
+import { createHash } from 'node:crypto'
+import { expect, test } from 'vitest'
+import { EvictionRule } from '../../../../src/server/keystore/evictable.ts'
+import { Cookie } from '../../../../src/transfer/cookie/cookie.ts'
+import {
+  commandsToKeep,
+  describeEntry,
+  describeNotFound,
+  describeSurvival,
+} from '../../../../src/transfer/cookie/report.ts'
+import { findSessions } from '../../../../src/transfer/cookie/search.ts'
+import { memcachedWith } from '../../../support/survey.ts'
+
+const digest = (name: string, text: string) => createHash(name).update(text).digest('hex')
+const hex = (seed: unknown, length = 32) => digest('sha512', `${seed}`).slice(0, length)
+const base64url = (seed: unknown) => Buffer.from(hex(seed, 48), 'hex').toString('base64url')
+const base32 = (seed: unknown) =>
+  Array.from(Buffer.from(hex(seed, 52), 'hex'), (byte) => (byte % 32).toString(32)).join('')
+const uuid = (seed: unknown) => hex(seed).replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+const base64 = (text: string) => Buffer.from(text).toString('base64')
+const many = <T>(count: number, make: (at: number) => T) =>
+  Array.from({ length: count }, (_, at) => make(at))
+const find = (cookie: string, keys: string[], values = {}) =>
+  findSessions(memcachedWith(keys, { values }), new Cookie(cookie))
+
+const PAGES = [
+  'page:1',
+  'user:alexander_hamilton_1757:menu',
+  ...many(20, (at) => `q:${hex(`q${at}`)}`),
+]
+const same = (id: string) => id
+const VOLATILE = {
+  lists: { evict: ['all'], keep: [] },
+  isCacheMode: true,
+  isVolatile: true,
+  persistsSessions: false,
+}
+
+test.each<
+  [string, (seed: number) => string, (id: string) => string, (id: string) => string, string]
+>([
+  ['a short ID', (at) => hex(at, 16), (id) => `i_like=${id}`, same, '{hex:16}'],
+  [
+    'a signature before the ID',
+    hex,
+    (id) => hex('sig', 40) + id,
+    (id) => `${id}_session`,
+    '{base64url:40}',
+  ],
+  [
+    'a signature after the ID',
+    base64url,
+    (id) => `s%3A${id}.${base64url('sig')}`,
+    (id) => `app:${id}`,
+    'app:{base64url:32}',
+  ],
+  ['a prefix without a separator', base32, same, (id) => `cake${id}`, 'cake{base32:26}'],
+  ['the prefix of the cache', base32, same, (id) => `q:${id}`, 'q:{base32:26}'],
+  ['a prefix that says "session"', uuid, same, (id) => `web_sess_${id}`, 'web_sess_'],
+  ['an MD5 digest', base32, same, (id) => `s:${digest('md5', id)}`, 's:{hex:32}'],
+  ['a SHA-256 digest', base64url, same, (id) => `s:${digest('sha256', id)}`, 's:{hex:64}'],
+  ['part of a digest', hex, same, (id) => digest('sha1', id).slice(0, 20), '{hex:20}'],
+  [
+    'base64 around the ID',
+    hex,
+    (id) => base64(`1799|${base64(`\x04\x0c${id}`)}|mac`),
+    same,
+    '{hex:32}',
+  ],
+  ['a suffix with a separator', hex, same, (id) => `auth:${id}:data`, 'auth:'],
+  ["a user's number in the prefix", hex, same, (id) => `login:${id.charCodeAt(0)}:${id}`, 'login:'],
+  [
+    "the installation's ID in the prefix",
+    hex,
+    same,
+    (id) => `${hex('site')}/${id}`,
+    `${hex('site')}/{hex:32}`,
+  ],
+])('finds a session with %s', async (_, idOf, cookieOf, keyOf, entry) => {
+  const keys = many(20, (at) => keyOf(idOf(at)))
+  const sessions = await find(cookieOf(idOf(0)), [...PAGES, ...keys])
+  expect(sessions).toMatchObject([{ key: keys[0], entry: { count: 20, isShared: false } }])
+  const [session] = sessions
+  expect(session.entry.form ?? session.entry.prefix).toBe(entry)
+  const printed = [
+    describeSurvival(session, VOLATILE),
+    describeEntry(session),
+    commandsToKeep(session, VOLATILE),
+  ]
+  expect(printed.join()).not.toContain(idOf(0).slice(-12))
+  expect(session.name).toContain('<ID>')
+  expect(session.name).not.toMatch(/[0-9a-f]{12}/)
+})
+
+test.each([
+  (id) => `  ${id}\r\n`,
+  (id) => `sid="${id}"`,
+  (id) => `'sid=${id}'`,
+  (id) => `sid:"${id}"`,
+  (id) => `sid\t${id}\texample.org\t/\tSession`,
+  (id) => `Cookie: lang=en-US; user=alexander_hamilton_1757; sid=${id}; _csrf=${base64url(9)}`,
+  (id) => `Set-Cookie: sid=${id}; Path=/; Expires=Mon, 04 Jan 2027 10:00:00 GMT; HttpOnly`,
+  (id) => `${id}==`,
+])('reads a cookie as people copy it: %#', async (cookieOf) => {
+  const found = await find(cookieOf(hex(1)), [...PAGES, hex(1), hex(2)])
+  expect(found.map(({ key }) => key)).toEqual([hex(1)])
+})
+
+test("neither the cookie's name nor the shared part of two UUIDs finds a key", async () => {
+  const name = `SSESS${hex('site')}`
+  const ids = ['6f1c2a90', '7a2d3b01'].map((time) => `${time}-ab31-11ee-8c99-0242ac120002`)
+  const keys = ids.map((id) => `${name}:${id}`)
+  expect((await find(`${name}=${ids[0]}`, keys)).map(({ key }) => key)).toEqual([keys[0]])
+})
+
+test('one session does not narrow the alphabet', async () => {
+  for (const [id, form] of [
+    ['Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSd', '{base64url:32}'],
+    [base32(1), '{alnum:26}'],
+    ['Zk3pv9XqA2Mc7Lz8B4n,6r0Wy5uE1aSd', '{php64:32}'],
+  ])
+    expect(await find(encodeURIComponent(id), [id])).toMatchObject([{ entry: { form } }])
+})
+
+test("a session's lock is not proposed", async () => {
+  const keys = [hex(1), `${hex(1)}.lock`, `lock:${hex(1)}`]
+  expect((await find(hex(1), keys)).map(({ key }) => key)).toEqual([hex(1)])
+})
+
+test('says that readable keys have the form too', async () => {
+  const [session] = await find(base64url(1), [base64url(1), 'product_recommendations_id_10000'])
+  expect(describeEntry(session)).toEqual([expect.stringContaining('do not look like sessions')])
+})
+
+test.each([
+  ['begins with its ID', `${hex(1)}:data`],
+  ["begins with its user's ID", `${uuid('alice')}:${hex(1)}`],
+])('no entry is proposed for a key that %s', async (_, key) => {
+  const [session] = await find(hex(1), [key, ...PAGES])
+  expect(describeEntry(session)).toEqual([expect.stringContaining('a prefix of their own')])
+  expect(commandsToKeep(session, VOLATILE)).toEqual([])
+  expect(session.name).not.toContain(uuid('alice').slice(-12))
+})
+
+test('an entry with a number that may be that of a user says so', async () => {
+  const [session] = await find(hex(1), [`42:${hex(1)}`, `43:${hex(2)}`])
+  expect(describeEntry(session).at(-1)).toContain("misses other users' sessions")
+})
+
+test('a recognized session gets the commands for its program', async () => {
+  const [session] = await find(base32(1), [`memc.sess.key.${base32(1)}`])
+  expect(commandsToKeep(session, { ...VOLATILE, isCacheMode: false })).toEqual([
+    'raftcached config except --add memc.sess.key.lock.',
+    'raftcached config keep --add memc.sess.key.',
+    'raftcached config cache-mode on',
+  ])
+})
+
+test('the commands remove an exception that hides a kept session', async () => {
+  const [session] = await find(hex(1), [`app:${hex(1)}`])
+  const lists = { evict: ['all'], keep: ['a'], except: ['app:', 'other:'] }
+  expect(new EvictionRule(lists).allowsKey(session.key)).toBe(true)
+  expect(commandsToKeep(session, { ...VOLATILE, lists })).toEqual([
+    'raftcached config except --remove app:',
+  ])
+})
+
+test.each([
+  [{}, 'a restart, a flush or an eviction removes it'],
+  [{ lists: { evict: ['all'], keep: [], keepId: ['{hex:16}'] } }, 'survives a restart and a flush'],
+  [{ isVolatile: false }, 'it survives a restart, but a flush'],
+  [{ isVolatile: false, persistsSessions: true }, 'a restart, a flush or an eviction removes it'],
+  [{ lists: { evict: [], keep: [] }, isCacheMode: false }, 'cache mode is off'],
+])('with %j, says: %s', async (modes, text) => {
+  const [session] = await find(hex(1, 16), [hex(1, 16)])
+  expect(describeSurvival(session, { ...VOLATILE, ...modes })).toContain(text)
+})
+
+test('says what it means if no key is found', async () => {
+  expect(await find(base64url('encrypted'), PAGES)).toEqual([])
+  expect(describeNotFound(new Cookie(base64url(1))).join()).toContain('does not mean')
+  expect(describeNotFound(new Cookie('PHPSESSID')).join()).toContain('has no ID')
+})
