@@ -27,6 +27,7 @@ import { hasRenewedData } from './log/identity.ts'
 import { Member } from './member.ts'
 import { Clients } from './memcached/listener.ts'
 import type { ServerOptions } from './options.ts'
+import { EMPTY_CONFIG } from './raft/config.ts'
 import { readerOf } from './read/reads.ts'
 import { MemberRelay } from './relay/relay.ts'
 import { RelayServer } from './relay/relay-server.ts'
@@ -195,11 +196,10 @@ export class Server {
     const { io, peerList, token, onFailure } = this.#options
     if (!peerList || !token) return undefined
     return new StrangerWatch({
-      timers: io.timers,
+      io,
       peerList,
       cluster: token.cluster,
-      memberCount: () => this.replica?.raft.config.members.length ?? 0,
-      hasLeader: () => Boolean(this.replica?.raft.leaderId),
+      config: () => this.replica?.raft.config ?? EMPTY_CONFIG,
       onFailure,
     })
   }
@@ -248,10 +248,12 @@ export class Server {
   async #listen(): Promise<void> {
     if (this.#isOnlyAddress) await this.#member.begin()
     this.#hasLoaded = true
-    const checked = this.#strangers?.check()
-    // A sole member needs no peer to serve.
+    const checked = this.#strangers?.start()
+    // A recovered server must not record that it has served, and then stop.
     if (checked && this.replica?.raft.config.members.length === 1) await checked
     await this.#awaitLeader()
+    // Until the start has ended, this replica serves no client, neither here nor for another member.
+    if (checked) await checked
     this.#hasStarted = true
     this.gateway.relay?.update()
     await this.#openPorts()

@@ -156,6 +156,29 @@ test('one single server brings its data, and a second single server is refused',
   expect(await readsAt(first)).toBe('cache-lease')
 })
 
+test('a single server stops once most of its peers have another cluster, even without a leader', async () => {
+  const [first, second, third] = members
+  for (const member of members) start(member)
+  await awaitVoters()
+  await Promise.all(members.map(stop))
+  rmSync(first.data, { recursive: true })
+  serve(first)
+  await logged(first, 'listening on')
+  await restartWithPeers(first)
+  await runCli('client', ['set', 'session:1', 'alone', ...at(first)])
+
+  // A damaged vote leaves the third server in its cluster, but keeps the second from being elected.
+  writeFileSync(join(third.data, 'vote'), 'damaged')
+  for (const member of [second, third]) start(member)
+  await eventually('the single server exits', () => first.child?.exitCode, WAIT_MS)
+  expect(first.log).toContain('has the data of cluster')
+  start(first)
+  await eventually('the single server exits again', () => first.child?.exitCode, WAIT_MS)
+  expect(first.log).toContain('has the data of cluster')
+  expect(first.log).not.toContain('listening on')
+  expect([second.child?.exitCode, third.child?.exitCode]).toEqual([null, null])
+})
+
 test.each([
   ['--persist-sessions', ['--persist-sessions'], false],
   ['a chosen quorum', [], true],

@@ -114,6 +114,36 @@ export function strangersIn(round: PeerRound, cluster: string): Stranger[] {
   })
 }
 
+/**
+ * Whether a member's cluster has most of the list. An `outnumbered` member must acknowledge nothing,
+ * because the operator will keep the others' data, and so discard this member's writes.
+ *
+ * Strangers outnumber a member once they are half of the list, which is most of its peers. So of two
+ * clusters that make up the list, at most one goes on, and a cluster with a majority always does. A
+ * stranger counts without a leader too, because it may be loading its data or awaiting an election. A
+ * silent or empty peer counts for neither side, because one server with data may serve before its peers exist.
+ *
+ * Outdated names can lead to one process twice, so processes are counted. `majority` and `outnumbered`
+ * exclude each other, and further replies change neither, so a caller need not wait for silent peers.
+ *
+ * @param replies Those that have arrived in one round.
+ */
+export function judgeShare(
+  replies: PeerRound,
+  nameCount: number,
+  cluster: string,
+): 'majority' | 'outnumbered' | 'unknown' {
+  const own = new Set<string | null>()
+  const others = new Set<string | null>()
+  for (const reply of replies) {
+    const its = reply.kind === 'answer' ? reply.state.cluster : null
+    if (reply.kind === 'self' || (its && originOf(its) === cluster)) own.add(lifeOf(reply))
+    else if (its) others.add(lifeOf(reply))
+  }
+  if (2 * others.size >= nameCount) return 'outnumbered'
+  return 2 * own.size > nameCount ? 'majority' : 'unknown'
+}
+
 function answersIn(round: PeerRound): Answer[] {
   return round.filter((reply) => reply.kind === 'answer')
 }

@@ -57,7 +57,11 @@ export class PeerList {
   }
 
   askAll(): Promise<PeerRound> {
-    return Promise.all(this.names.map((name) => this.#ask(name)))
+    return Promise.all(this.askEach())
+  }
+
+  askEach(): Promise<PeerReply>[] {
+    return this.names.map((name) => this.#ask(name))
   }
 
   async #ask(name: Address): Promise<PeerReply> {
