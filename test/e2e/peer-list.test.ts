@@ -229,6 +229,28 @@ test.each([
   expect((await tryCli('store', ['serve', '--check', ...flags])).stderr).toContain(error)
 })
 
+test.each([
+  ['a:11211,b:11211,c:11211', "11211 is this server's port for clients"],
+  ['a,b:12211,c:6001', "--peers lists b:12211, but 12211 is this server's port for HTTP"],
+  ['a:9150,b,c', "9150 is this server's port for metrics"],
+  ['a:6001,b:6002,c', null],
+])('serve warns of the ports in --peers %s: %s', async (peers, warning) => {
+  const ports = ['--hport', '12211', '--metrics-address', ':9150']
+  const flags = ['--peers', peers, '--cluster-key', keyFile(), ...ports]
+  const { stderr } = await runCli('store', ['serve', '--check', ...flags])
+  if (warning) expect(stderr).toContain(warning)
+  else expect(stderr).not.toContain('--peers')
+})
+
+test("a server that waits for a peer's client port names the mistake", async () => {
+  const [first, second, third] = members
+  serve(second)
+  await logged(second, 'listening on')
+  const peers = [peerOf(first), `127.0.0.1:${second.port}`, peerOf(third)].join()
+  serve(first, '--peers', peers, '--sport', `${first.port + 1}`, '--cluster-key', keyFile())
+  await logged(first, `port for peers (--sport, here ${first.port + 1}), not its port for clients`)
+})
+
 test('-d returns while the peers are down, and leaves a pid file', async () => {
   const [first] = members
   const pidFile = join(directory, 'pid')

@@ -4,6 +4,8 @@ import { covers } from '../../../src/io/endpoints.ts'
 import { findIps } from '../../../src/io/find-ips.ts'
 import { type Address, addressText } from '../../../src/io/io.ts'
 import { PORT_STEP } from '../../../src/options/defaults.ts'
+import { tcpAddresses } from '../../../src/options/memcached.ts'
+import { listed } from '../../../src/protocol/words.ts'
 import { io } from '../../lib/io.ts'
 import { isClustered, type ResolvedFlags } from './flags.ts'
 
@@ -28,10 +30,32 @@ export async function assertDistinctPorts(
     }
   }
   if (hport) await assertUnused(`--hport ${hport}`, { host: hip, port: hport })
-  const httpPort = hport ?? (listen[0] && listen[0].port + PORT_STEP)
+  const httpPort = httpPortOf(flags, listen)
   if (httpPort) taken.push({ address: { host: hip, port: httpPort }, purpose: 'HTTP' })
   if (metricsAddress)
     await assertUnused(`--metrics-address ${addressText(metricsAddress)}`, metricsAddress)
+}
+
+/** Only warns, because another machine may use such a port for its peers, and members know better addresses. */
+export function listedPortWarnings(flags: ResolvedFlags): string[] {
+  const { peers, sport, metricsAddress } = flags
+  if (!peers) return []
+  const listen = tcpAddresses(flags)
+  const purposes = new Map([
+    [metricsAddress?.port, 'metrics'],
+    [httpPortOf(flags, listen), 'HTTP'],
+    ...listen.map(({ port }) => [port, 'clients'] as const),
+  ])
+  return [...purposes].flatMap(([port, purpose]) => {
+    if (!port || port === sport) return []
+    const names = peers.filter((name) => name.port === port)
+    if (names.length === 0) return []
+    return `--peers lists ${listed(names.map(({ host }) => addressText({ host, port })))}, but ${port} is this server's port for ${purpose}: omit the ports, or list each server's port for peers (--sport, here ${sport})`
+  })
+}
+
+function httpPortOf({ hport }: ResolvedFlags, listen: readonly Address[]): number | undefined {
+  return hport ?? (listen[0] && listen[0].port + PORT_STEP)
 }
 
 async function overlap(a: Address, b: Address): Promise<boolean> {

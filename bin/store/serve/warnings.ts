@@ -17,6 +17,7 @@ import { isInImage } from '../../lib/service-manager.ts'
 import { assertNoDataMissed, otherDirectoryWarnings } from '../../lib/unit-directory.ts'
 import { editedFile } from './config-file.ts'
 import { isClustered, type ResolvedFlags } from './flags.ts'
+import { listedPortWarnings } from './own-ports.ts'
 import { isRoot } from './process.ts'
 
 const EVICTION_STAYS_OFF =
@@ -39,6 +40,7 @@ export function settingWarnings(flags: ResolvedFlags, hasSocketUnit = false): st
     ...dataInFileWarnings(flags),
     ...prefixWarnings(flags, isMember),
     ...idleVariableWarnings(flags, hasSocketUnit),
+    ...listedPortWarnings(flags),
     isMember &&
       flags.volatileCache &&
       `a member of a cluster has no volatile cache, and stores all items on disk: remove ${nameOf('volatileCache', '--volatile-cache')}`,

@@ -99,6 +99,15 @@ function isAbandoned(round: PeerRound, members: readonly Answer[]): boolean {
   })
 }
 
+/**
+ * Continues the reason for a wait. A client or HTTP port does not speak the peers' protocol, and so
+ * seems to be silent or to have another key.
+ */
+export function portHint(round: PeerRound, ownPort: number): string {
+  if (!round.some(({ kind, name }) => kind === 'silent' && name.port !== ownPort)) return ''
+  return `; --peers needs each server's port for peers (--sport, here ${ownPort}), not its port for clients or HTTP`
+}
+
 /** A listed peer that belongs to another cluster than a member. */
 export interface Stranger {
   readonly text: string

@@ -10,7 +10,7 @@ import { CHECK_MS, type PeerState, TUNNEL } from '../../../protocol/cluster/tunn
 import { hasRenewedData, identityIn, loadIdentity } from '../../log/identity.ts'
 import { type Applicant, whyNotAdmitted } from '../token/await-admission.ts'
 import { isAddressMissing } from '../token/peer-address.ts'
-import { type FormationVerdict, judgeFormation } from './formation-rules.ts'
+import { type FormationVerdict, judgeFormation, portHint } from './formation-rules.ts'
 import { answerWithState, asMembers, type PeerList } from './peer-list.ts'
 
 const ROUND_MS = 250
@@ -83,7 +83,8 @@ class Formation {
   async #attempt(): Promise<FoundCluster | null> {
     const { io, ownAddress, peerList } = this.#options
     const isOpen = await this.#openPort()
-    const verdict = judgeFormation(await peerList.askAll(), this.#verdict)
+    const round = await peerList.askAll()
+    const verdict = judgeFormation(round, this.#verdict)
     const obstacle = isOpen ? this.#whyNoFounder(verdict) : ownAddress.whyWaiting
     this.#verdict = obstacle === null ? verdict : { kind: 'wait', why: obstacle }
     switch (this.#verdict.kind) {
@@ -92,7 +93,7 @@ class Formation {
       case 'found':
         return { cluster: io.random.hex(8), isFounder: true }
       case 'wait':
-        return this.#wait(this.#verdict.why)
+        return this.#wait(this.#verdict.why + portHint(round, ownAddress.port))
       case 'join': {
         const { cluster, members } = this.#verdict
         await this.#closePort() // the check opens the port itself

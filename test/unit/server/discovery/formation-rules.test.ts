@@ -3,6 +3,7 @@ import type { PeerState } from '../../../../src/protocol/cluster/tunnel.ts'
 import {
   judgeFormation,
   type PeerReply,
+  portHint,
   strangersIn,
 } from '../../../../src/server/discovery/peer-list/formation-rules.ts'
 
@@ -68,6 +69,12 @@ test('moving a directory away is advised only if every peer is known to have no 
   expect(advises(orphan, silent('c'))).toBe(false)
   expect(advises(orphan, member('c'))).toBe(false)
   expect(advises(member('b', { formingVoters: ['b'] }), empty('c'))).toBe(false)
+})
+
+test('only a silent name with another port suggests a wrong port', () => {
+  expect(portHint([self('a'), empty('b'), silent('c')], 6002)).toContain('here 6002')
+  expect(portHint([self('a'), empty('b'), silent('c')], 6001)).toBe('')
+  expect(portHint([self('a'), empty('b'), empty('c')], 6002)).toBe('')
 })
 
 test('a peer is a stranger if its cluster has another origin', () => {
