@@ -29,6 +29,12 @@ const PLACEHOLDER = /^(<|\$[{(]|\{\{|%)[\w.:/-]+(>|\}+|\)|%)$|^\$[A-Z_]+$/
 /** Part of a random key, as opposed to a word. */
 const KEY_FRAGMENT = /(?=[a-z+]*\d)[a-z\d+]{16}/i
 
+/** A line of YAML, JSON or a shell that has a value in quotation marks. */
+const QUOTED = /^(.*[=:]\s*)?\\?["'`“”„‘’«»].*["'`“”‘’«»][,;]?$/
+
+/** A key of `raftcached keygen` within other text, as in `KEY=…` or `…,`. */
+const EMBEDDED = /(?<![a-z\d])[\da-f]{64}(?![a-z\d])/i
+
 const KEYS_MAX = 16
 
 export type Warn = (warning: string) => void
@@ -42,8 +48,15 @@ export function parseKeyFile(bytes: Buffer, path: string, warn: Warn = () => {})
     const [where, why] = [`${path}: line ${at + 1}`, whyInvalid(line)]
     if (looksLikeToken(line))
       warn(`${where} has a second token, which is ignored: remove the outdated token`)
-    else if (why === null) keys.push(line)
-    else if (tokenAt >= 0 && !mayBeDamagedKey(line))
+    else if (why === null) {
+      // Running clusters use such a line as it is, so removing the extra text would change their key.
+      const extra = extraTextIn(line)
+      if (extra)
+        warn(
+          `${where} has ${extra}, and the whole line is the key: unless all servers have this same line, leave only the key there`,
+        )
+      keys.push(line)
+    } else if (tokenAt >= 0 && !mayBeDamagedKey(line))
       warn(`${where} is neither a token nor a key, and is ignored: remove the line`)
     else throw new Error(`${where} is not a key: ${why}; create one with raftcached keygen`)
   }
@@ -68,10 +81,22 @@ function mayBeDamagedKey(line: string): boolean {
 function whyInvalid(text: string): string | null {
   if (SEPARATOR.test(text)) return 'it looks like a separator, which needs a # before it'
   if (PLACEHOLDER.test(text)) return 'it looks like a placeholder that was not replaced'
-  if (!KEY.test(text)) return 'a key has 32 to 1024 random ASCII characters and no blank'
+  if (!KEY.test(text)) {
+    const [rule, extra] = [
+      'a key has 32 to 1024 random ASCII characters and no blank',
+      extraTextIn(text),
+    ]
+    return extra ? `it has ${extra}, and ${rule}` : rule
+  }
   return new Set(text).size < DISTINCT_MIN
     ? 'it repeats a few characters, so it is not random'
     : null
+}
+
+/** What seems to have been copied along with a key. */
+function extraTextIn(line: string): string | null {
+  if (QUOTED.test(line)) return 'quotation marks'
+  return line.length > 2 * KEY_BYTES && EMBEDDED.test(line) ? 'other text beside a key' : null
 }
 
 export function parseTokenFile(bytes: Buffer, path: string): Token {

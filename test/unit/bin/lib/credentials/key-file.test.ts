@@ -35,10 +35,38 @@ test.each([
 test.each([
   'q83vEjRWeJCrze8SNFZ4kA+/q83vEjRWeJCrzQ==',
   '3f2b8c1e-9d4a-4e7b-b6c5-0a1d2e3f4a5b',
+  KEY.repeat(2),
+  KEY.repeat(4),
   'correct-horse-battery-staple-and-more',
   '$k<9]~Tz!p2@Lq^7&vB*e4(Xm)8_Rw+1%',
 ])('%s is a key', (key) => {
-  expect(parse(key)).toEqual([key])
+  expect(parseKeyFile(Buffer.from(key), 'keys', expect.fail)).toEqual([key])
+})
+
+test.each([
+  [`"${KEY}"`, 'quotation marks'],
+  [`'${KEY}'`, 'quotation marks'],
+  [`\`${KEY}\``, 'quotation marks'],
+  [`\\"${KEY}\\"`, 'quotation marks'],
+  [`"${KEY}",`, 'quotation marks'],
+  [`KEY="${KEY}"`, 'quotation marks'],
+  [`KEY=${KEY}${KEY}`, 'other text'],
+  [`"${KEY}${KEY}`, 'other text'],
+  [`${KEY}${KEY};`, 'other text'],
+  [`${KEY}${KEY}\\n`, 'other text'],
+])('%s stays the key that running clusters use, with a warning', (line, extra) => {
+  const warnings: string[] = []
+  expect(parseKeyFile(Buffer.from(line), 'keys', (text) => warnings.push(text))).toEqual([line])
+  expect(warnings).toEqual([expect.stringContaining(`keys: line 1 has ${extra}`)])
+  expect(warnings.join()).not.toContain(KEY)
+})
+
+test.each([
+  [`“${KEY}”`, 'quotation marks'],
+  [`key: "${KEY}"`, 'quotation marks'],
+  [`${KEY}${KEY} # production`, 'other text'],
+])('%s is refused with the cause', (line, extra) => {
+  expect(() => parse(line)).toThrow(`line 1 is not a key: it has ${extra}`)
 })
 
 test('keygen appends to a key file, also through a link, and leaves other files unchanged', async () => {
