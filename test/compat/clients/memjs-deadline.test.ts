@@ -1,32 +1,39 @@
-/** The manual's advice for memjs, against a mock server that breaks connections at chosen writes. */
+/** The manual's example for memjs, against a mock server that leaves chosen writes unanswered. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
-import { type AddressInfo, createServer } from 'node:net'
-import { join } from 'node:path'
+import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
+import { blocksOf } from '../../support/docs/pages.ts'
 import { eventually } from '../../support/eventually.ts'
 import { kill } from '../../support/processes.ts'
+import { ROOT } from '../../support/root.ts'
 
 // memjs has no type declarations.
 const { Utils } = createRequire(import.meta.url)('memjs')
 
-const SET_OPCODE = 0x01
 const RESPONSE_MAGIC = 0x81
 
+const EXAMPLE = blocksOf('js', 'docs/guides/connect-a-client.md').find((code) =>
+  code.includes('memjs'),
+)
+/** Replaces the example's own calls. Its pauses are longer than that of memjs before a retry. */
+const WRITES = `for (let n = 0; ; n++) {
+  await call('set', 'key', String(n), {}).catch(() => {})
+  await new Promise((resolve) => setTimeout(resolve, 400))
+}`
+
+type Fault = (socket: Socket) => void
+
 /** The program has at most one request in flight, and each request fits in one packet. */
-async function startServer(written: string[]): Promise<number> {
-  const server = createServer((socket) => {
+async function startServer(written: string[], faults: Record<string, Fault>): Promise<number> {
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {})
     socket.on('data', (bytes) => {
       const { header, val } = Utils.parseMessage(bytes)
-      if (header.opcode === SET_OPCODE) {
-        written.push(String(val))
-        // memjs never answers this call.
-        if (written.length === 1) return socket.end()
-        // memjs repeats every call that the client has not answered.
-        if (written.length === 3) return socket.resetAndDestroy()
-      }
+      const fault = faults[written.length]
+      written.push(String(val))
+      if (fault) return fault(socket)
       const response = Utils.makeRequestBuffer(header.opcode, '', '', '', header.opaque)
       response[0] = RESPONSE_MAGIC
       return socket.write(response)
@@ -37,14 +44,23 @@ async function startServer(written: string[]): Promise<number> {
   return (server.address() as AddressInfo).port
 }
 
-test('memjs continues after a deadline, and does not repeat the abandoned write', async () => {
-  const written: string[] = []
-  const port = await startServer(written)
-  const path = join(import.meta.dirname, 'lists', 'npm-memjs.mjs')
-  const program = spawn(process.execPath, [path, `127.0.0.1:${port}`], { stdio: 'ignore' })
-  onTestFinished(() => kill(program))
+test.each<[string, Fault]>([
+  ['closes the connection', (socket) => socket.end()],
+  ['is silent', () => {}],
+])(
+  'if the server %s, the example continues, and does not repeat the abandoned write',
+  async (_, fault) => {
+    const written: string[] = []
+    // After a reset, memjs retries every call that has no answer.
+    const port = await startServer(written, { 0: fault, 2: (socket) => socket.resetAndDestroy() })
+    const code = `${EXAMPLE?.replace('11211', `${port}`).replace(/^await call.*/ms, WRITES)}`
+    const args = ['--input-type=module', '--eval', code]
+    const program = spawn(process.execPath, args, { cwd: ROOT, stdio: 'ignore' })
+    onTestFinished(() => kill(program))
 
-  await eventually('five writes', () => written.length >= 5, 30_000)
+    await eventually('five writes', () => written.length >= 5, 30_000)
 
-  expect(written.slice(0, 5)).toEqual(['0', '1', '2', '2', '3'])
-}, 60_000)
+    expect(written.slice(0, 5)).toEqual(['0', '1', '2', '3', '4'])
+  },
+  60_000,
+)

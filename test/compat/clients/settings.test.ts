@@ -53,6 +53,8 @@ interface Client {
   readonly settings?: string | undefined
   /** The text of each setting, and a fault that needs the setting. */
   readonly needs: readonly (readonly [RegExp, Fault])[]
+  /** A setting that no read needs, and that another file tests. */
+  readonly forWrites?: RegExp
 }
 
 const PROGRAMS = {
@@ -105,7 +107,8 @@ const CLIENTS: readonly Client[] = [
     software: 'memjs',
     command: PROGRAMS.node,
     settings: /memjs\.Client\.create.*\{(.*)\}/.exec(blocksOf('js', GUIDE).join(''))?.[1],
-    needs: [[/timeout: \d+/, pause]],
+    needs: [[/timeout: \d+,/, pause]],
+    forWrites: /retries: 1/, // memjs-deadline.test.ts
   },
 ]
 
@@ -127,7 +130,7 @@ test('every program with printed settings is tested', () => {
 test.each(CLIENTS)('every setting of $software is tested', (client) => {
   const rest = client.needs.reduce(
     (text, [setting]) => text.replace(setting, ''),
-    settingsOf(client),
+    settingsOf(client).replace(client.forWrites ?? '', ''),
   )
   expect(rest.replace(/127\.0\.0\.1|11211/g, '')).not.toMatch(/\d/)
 })
