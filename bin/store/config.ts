@@ -126,8 +126,12 @@ Examples:
           )
         }
         const cluster = await clusterOf(io, flags)
-        if (setting === undefined || values.length === 0) return printConfig(cluster, setting)
         const isPatient = command.getOptionValueSource('timeout') !== 'default'
+        if (setting === undefined || values.length === 0)
+          return printConfig(
+            await storedSettings(cluster, isPatient ? flags.timeout : null),
+            setting,
+          )
         const clusterFlags = typedClusterFlags(command)
         await changeConfig(cluster, setting, values, { ...flags, isPatient, clusterFlags })
       },
@@ -195,7 +199,9 @@ function prefixSetting(name: ListName): Entry {
     stat,
     unset: '',
     change: async (cluster, texts, { add, remove, timeout, isPatient, clusterFlags }) => {
-      const prefixes = parseList(name, texts)
+      // Keys are case-sensitive, so `--add ALL` and `--remove ALL` still name a prefix.
+      const isWord = !add && !remove && /^(all|none)$/i.test(texts.join(' '))
+      const prefixes = parseList(name, isWord ? texts.map((text) => text.toLowerCase()) : texts)
       if (add && prefixes.includes(ALL_KEYS))
         throw new Error(
           `all would replace the other prefixes of ${word}: omit --add if you want that`,
@@ -259,10 +265,23 @@ function entryNamed(name: string): Entry {
   return ENTRIES.get(name) as Entry
 }
 
+/** @param timeoutMs null asks only once. @returns the settings of each shard. */
+async function storedSettings(
+  cluster: ClusterAccess,
+  timeoutMs: number | null,
+): Promise<StatLines[]> {
+  let replies: StatLines[] = []
+  const ask = async (): Promise<null> => {
+    replies = await askAllLeaders(cluster, 'stats settings', parseStats)
+    return null
+  }
+  await (timeoutMs === null ? ask() : waitUntil(cluster, ask, timeoutMs, printProgress))
+  return replies
+}
+
 /** @param only The setting to print; all of them by default. */
-async function printConfig(cluster: ClusterAccess, only?: string): Promise<void> {
+async function printConfig(replies: readonly StatLines[], only?: string): Promise<void> {
   const names = only ? [only] : SETTING_NAMES.filter((name) => name !== LISTS.keepId.word)
-  const replies = await askAllLeaders(cluster, 'stats settings', parseStats)
   const shards = replies.map((stats) => names.map((name) => valueIn(stats, entryNamed(name))))
   await printing(async (out) => {
     for (const [at, name] of names.entries()) {

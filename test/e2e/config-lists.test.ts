@@ -323,4 +323,23 @@ test('the word of a setting may have capital letters', async () => {
     cache_mode: 'on',
     growth: 'off',
   })
+  await store(served.port, 'config cache-mode off')
+  for (const [change, printed] of [
+    ['evict None', 'none'],
+    ['evict --add ALL', 'ALL'],
+    ['evict --remove ALL', 'none'],
+    ['evict ALL', 'all'],
+  ])
+    expect((await store(served.port, `config ${change}`)).stdout).toBe(`evict: ${printed}\n`)
+})
+
+test('with --timeout, printing the settings waits for a server that cannot tell them yet', async () => {
+  const served = await prepareStandalone()
+  const once = await tryCli('store', at(served.port, 'config keep'))
+  expect(once).toMatchObject({ code: 1, stderr: expect.not.stringContaining('(given up)') })
+  const brief = await tryCli('store', at(served.port, 'config keep --timeout 500'))
+  expect(brief).toMatchObject({ code: 1, stderr: expect.stringContaining('(given up)') })
+  const patient = store(served.port, 'config keep --timeout 30000')
+  await served.start('--keep', 'session:')
+  expect((await patient).stdout).toBe('keep: session:\n')
 })
