@@ -178,7 +178,7 @@ class Selection {
     ]
     if (missing.length === 0) return
     throw new Error(
-      `${path} has ${missing.join(' and ')}, so nothing was restored: raftcached keystore lists its keys`,
+      `${path} has ${missing.join(' and ')}, so nothing was restored: raftcached keystore lists its keys; in cache mode, a backup has cached keys only if it was taken with --with-cache`,
     )
   }
 }

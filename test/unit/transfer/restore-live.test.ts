@@ -95,6 +95,7 @@ test('nothing is stored from a corrupt file, or if a key is not in it', async ()
   await expect(restore({ keys: ['user:1', 'user:'], prefixes: ['x'] })).rejects.toThrow(
     'in/b has no key user: and no key with prefix x, so nothing was restored',
   )
+  await expect(restore({ keys: ['page:1'] })).rejects.toThrow('taken with --with-cache')
   expect(values()).toEqual({ 'user:2': 'new' })
 })
 
