@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import { addressText } from '../../src/io/io.ts'
 import type { FlagsOf } from '../../src/options/table.ts'
+import { smallItemsWarning } from '../../src/server/limits/small-items.ts'
 import { balancersOf } from '../lib/cluster-flags.ts'
 import { watchKeys } from '../lib/credentials/security.ts'
 import { io } from '../lib/io.ts'
@@ -32,8 +33,13 @@ async function run(parsed: FlagsOf<'addsrv'>): Promise<void> {
     flags,
   )
   const peer = { host: sip, port: flags.sport }
-  const warning = cgroupWarning('--memory-limit', flags)
-  if (warning) logger.warn({}, warning)
+  // `raftcached up` warns on behalf of its child processes, and passes its default as a flag.
+  const typedLimit = process.send ? undefined : parsed.memoryLimit
+  const warnings = [
+    cgroupWarning('--memory-limit', flags),
+    smallItemsWarning('--memory-limit', typedLimit ?? 0),
+  ].filter((warning) => warning !== null)
+  for (const warning of warnings) logger.warn({}, warning)
   const { server } = await runServer(flags, {
     command: 'addsrv',
     logger,
@@ -50,7 +56,7 @@ async function run(parsed: FlagsOf<'addsrv'>): Promise<void> {
     },
     http: { host: cip, pageFiles: readPageFiles() },
     beforeReady: ({ reports }) => {
-      reports.settingWarnings = () => (warning ? [...settingWarnings, warning] : settingWarnings)
+      reports.settingWarnings = () => [...settingWarnings, ...warnings]
     },
     removedMessage: 'removed from the cluster: stopping; this server rejoins if it is restarted',
   })

@@ -1,6 +1,7 @@
 /** Declares `raftcached up`, which runs a local cluster. */
 import type { Command } from 'commander'
 import type { UpOptions } from '../../../src/options/table.ts'
+import { smallItemsWarning } from '../../../src/server/limits/small-items.ts'
 import { warnAbout } from '../../lib/cluster-flags.ts'
 import { programPath } from '../../lib/command-line.ts'
 import { printWarning } from '../../lib/credentials/secret-file.ts'
@@ -44,12 +45,11 @@ Examples:
         const flags = { ...given, ...(await chooseServers(io.disk, given, isGiven)) }
         const memoryLimit = flags.memoryLimit ?? defaultMemoryLimit(flags.servers)
         const limitBytes = memoryLimit || Number.POSITIVE_INFINITY
-        const warning = cgroupWarning(
-          '--memory-limit',
-          { ...flags, memoryLimit: limitBytes },
-          flags.servers,
-        )
-        if (warning) process.stderr.write(`raftcached up: ${warning}\n`)
+        for (const warning of [
+          cgroupWarning('--memory-limit', { ...flags, memoryLimit: limitBytes }, flags.servers),
+          smallItemsWarning('--memory-limit', flags.memoryLimit ?? 0),
+        ])
+          if (warning) process.stderr.write(`raftcached up: ${warning}\n`)
         warnAbout(flags.authFile)
         warnAbout(flags.clusterKey, 'keys')
         warnAbout(flags.tlsKey, 'key')
