@@ -156,6 +156,29 @@ test('one single server brings its data, and a second single server is refused',
   expect(await readsAt(first)).toBe('cache-lease')
 })
 
+test('a single server stops once most of its peers have another cluster, even without a leader', async () => {
+  const [first, second, third] = members
+  for (const member of members) start(member)
+  await awaitVoters()
+  await Promise.all(members.map(stop))
+  rmSync(first.data, { recursive: true })
+  serve(first)
+  await logged(first, 'listening on')
+  await restartWithPeers(first)
+  await runCli('client', ['set', 'session:1', 'alone', ...at(first)])
+
+  // A damaged vote leaves the third server in its cluster, but keeps the second from being elected.
+  writeFileSync(join(third.data, 'vote'), 'damaged')
+  for (const member of [second, third]) start(member)
+  await eventually('the single server exits', () => first.child?.exitCode, WAIT_MS)
+  expect(first.log).toContain('has the data of cluster')
+  start(first)
+  await eventually('the single server exits again', () => first.child?.exitCode, WAIT_MS)
+  expect(first.log).toContain('has the data of cluster')
+  expect(first.log).not.toContain('listening on')
+  expect([second.child?.exitCode, third.child?.exitCode]).toEqual([null, null])
+})
+
 test.each([
   ['--persist-sessions', ['--persist-sessions'], false],
   ['a chosen quorum', [], true],
@@ -204,6 +227,28 @@ test.each([
   [['--peers', 'a,b,c', '--cluster', 'token'], 'remove --cluster'],
 ])('serve refuses %j', async (flags, error) => {
   expect((await tryCli('store', ['serve', '--check', ...flags])).stderr).toContain(error)
+})
+
+test.each([
+  ['a:11211,b:11211,c:11211', "11211 is this server's port for clients"],
+  ['a,b:12211,c:6001', "--peers lists b:12211, but 12211 is this server's port for HTTP"],
+  ['a:9150,b,c', "9150 is this server's port for metrics"],
+  ['a:6001,b:6002,c', null],
+])('serve warns of the ports in --peers %s: %s', async (peers, warning) => {
+  const ports = ['--hport', '12211', '--metrics-address', ':9150']
+  const flags = ['--peers', peers, '--cluster-key', keyFile(), ...ports]
+  const { stderr } = await runCli('store', ['serve', '--check', ...flags])
+  if (warning) expect(stderr).toContain(warning)
+  else expect(stderr).not.toContain('--peers')
+})
+
+test("a server that waits for a peer's client port names the mistake", async () => {
+  const [first, second, third] = members
+  serve(second)
+  await logged(second, 'listening on')
+  const peers = [peerOf(first), `127.0.0.1:${second.port}`, peerOf(third)].join()
+  serve(first, '--peers', peers, '--sport', `${first.port + 1}`, '--cluster-key', keyFile())
+  await logged(first, `port for peers (--sport, here ${first.port + 1}), not its port for clients`)
 })
 
 test('-d returns while the peers are down, and leaves a pid file', async () => {
