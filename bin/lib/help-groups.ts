@@ -10,16 +10,19 @@ const UNGROUPED_FLAGS_MAX = 8
 const PLAIN = 'Options:'
 const NEW_DIRECTORY = 'Options for a new data directory:'
 const RUNNING_STORE = 'Options for a running store:'
+const KEYS = 'Options that choose the keys:'
 const CONNECTION = 'Connection options:'
 const LOGIN = 'Login and TLS options:'
 const HEADINGS = [
   PLAIN,
+  KEYS,
   NEW_DIRECTORY,
   RUNNING_STORE,
   CONNECTION,
   LOGIN,
   ...Object.values(HELP_GROUPS),
 ]
+const PROCEDURE_FLAGS = ['--replace', '--undo', '--yes', '--help']
 /** These flags end their group. */
 const LAST = ['--force', '--json', '--timeout', '--sysexits', '--help']
 
@@ -53,6 +56,7 @@ function headingOf(command: string, option: Option): string {
   if (SERVICE_COMMANDS.some((name) => name === command)) return helpGroupHeading
   const connecting = optionsOf('client').find((each) => each.long === long)
   if (connecting) return connecting.group === 'security' ? LOGIN : CONNECTION
+  if (command === 'takeover') return PROCEDURE_FLAGS.includes(long ?? '') ? PLAIN : KEYS
   if (command !== 'restore') return PLAIN
   if (long === '--help') return HELP_GROUPS.other
   return option instanceof TableOption || long === '--data' ? NEW_DIRECTORY : RUNNING_STORE

@@ -216,7 +216,9 @@ test('a server on the socket of an unfinished procedure is not called healthy', 
 })
 
 test('possible sessions are explained once', () => {
-  expect(screenOf(seen({ persist_sessions: 'on' })).match(/possible\s+sessions/g)).toHaveLength(1)
+  expect(screenOf(seen({ persist_sessions: 'on' })).match(/look\s+like\s+sessions/g)).toHaveLength(
+    1,
+  )
 })
 
 test.each([

@@ -71,6 +71,7 @@ test('every flag names its variable, except command-line-only flags', () => {
     new Set([
       '--force',
       '--check',
+      '--cookie',
       '--add',
       '--remove',
       '--undo',
