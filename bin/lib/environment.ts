@@ -68,7 +68,8 @@ export function createProgram(name: string): Command {
   const program = new EnvironmentCommand(name)
   program.version(VERSION, '-V, --version', 'print the version')
   program.configureOutput({
-    outputError: (text, write) => write(withPriority('error', printableError(withFileName(text)))),
+    outputError: (text, write) =>
+      write(withPriority('error', printableError(withoutCookie(withFileName(text))))),
   })
   return program.hook('preAction', (_, command) => {
     for (const one of [program, command]) {
@@ -76,6 +77,13 @@ export function createProgram(name: string): Command {
     }
     for (const group of ALTERNATIVES) preferTyped(command, group)
   })
+}
+
+/** A cookie is a credential, so no error repeats it. */
+function withoutCookie(text: string): string {
+  return text.startsWith("error: unknown option '--cookie=")
+    ? 'error: --cookie takes no value: paste the cookie at the prompt, or pipe it into the command\n'
+    : text
 }
 
 /** Under a unit, an invalid variable is in a file that the operator must edit. */

@@ -11,6 +11,7 @@ import {
   describeFound,
   describeNotFound,
   describeSurvival,
+  isProven,
   isSafe,
   type Modes,
 } from '../../src/transfer/cookie/report.ts'
@@ -45,8 +46,7 @@ export async function checkCookie(cluster: ClusterAccess): Promise<void> {
       for (const line of lines.length > 0 ? lines : describeNotFound(cookie))
         out.line(printableMessage(line))
     })
-    if (sessions.length === 0 || !sessions.every((each) => isSafe(each, modes)))
-      process.exitCode = 1
+    if (!isProven(sessions, modes)) process.exitCode = 1
   } finally {
     store.close()
   }
@@ -55,11 +55,17 @@ export async function checkCookie(cluster: ClusterAccess): Promise<void> {
 function linesOf(session: FoundSession, modes: Modes): string[] {
   const finding = [describeFound(session), describeSurvival(session, modes)]
   if (isSafe(session, modes) || (session.known && !needsKeeping(session.known))) return finding
+  if (session.role === 'companion') return finding
   if (modes.lists.evict.length === 0) return [...finding, NOTHING_EVICTABLE]
   const commands = commandsToKeep(session, modes)
   const advice =
     commands.length > 0
-      ? ['To keep such keys, run:', ...commands.map((line) => `  ${line}`)]
+      ? [
+          session.role === 'session'
+            ? 'To keep such keys, run:'
+            : 'Only if such keys are sessions, run:',
+          ...commands.map((line) => `  ${line}`),
+        ]
       : entryOf(session)
         ? [LIST_IS_FULL]
         : []

@@ -6,6 +6,7 @@ import { shortSizeText } from '../../src/admin/format.ts'
 import { type ClusterUsage, fetchUsage } from '../../src/admin/usage.ts'
 import { keyBytes, keyString } from '../../src/client/key-strings.ts'
 import { listsIn } from '../../src/protocol/cluster/eviction-settings.ts'
+import { textOf } from '../../src/protocol/latin1.ts'
 import type { StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableJson, printableKey, printableMessage } from '../../src/protocol/printable.ts'
 import { retrying } from '../../src/transfer/memcached/copy.ts'
@@ -24,7 +25,7 @@ const SWITCH =
 const NO_SESSIONS =
   'No key looks like a session of a known program, so nothing shows that your sessions are kept. To find them, log in to your site, and give its cookie to raftcached usage --cookie.'
 const NARROW_FORM =
-  'Name the prefix of those values in raftcached config except --add PREFIX, or give the sessions a prefix of their own.'
+  'If those values have a prefix, name it in raftcached config except --add PREFIX. Otherwise, give the sessions a prefix of their own.'
 const NUMBER_COLUMNS = 11
 const KIND_COLUMNS = 6
 
@@ -50,7 +51,7 @@ its long items by their sizes.
 them. Without --json, a server that persists possible sessions is always scanned.
 
 --cookie reads a session cookie from the terminal or standard input, and finds its key, for any
-program. The exit status is 1 unless a key is found, and all keys that are found are kept.
+program. The exit status is 1 unless the session is found, and is kept.
 
 Examples:
   raftcached usage
@@ -124,7 +125,12 @@ function linesOfScan(scan: SessionScan, settings: StatLines): string[] {
     ...(hasSessions ? [] : ['', NO_SESSIONS]),
     ...section(
       'These kept forms also match values that are not sessions, which a flush no longer removes:',
-      tooWide.map((row) => rowLine('kept')({ ...row, mayBeSessions: false })),
+      tooWide.flatMap((row) => [
+        rowLine('kept')({ ...row, mayBeSessions: false }),
+        ...(row.readableKeys ?? []).map((key) =>
+          lineOf(['', ''], '', `  such as ${printableMessage(textOf(key))}`),
+        ),
+      ]),
     ),
     ...(tooWide.length > 0 ? [NARROW_FORM] : []),
   ]

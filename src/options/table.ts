@@ -9,6 +9,7 @@
 
 import { BACKLOG } from '../io/io.ts'
 import { MIB } from '../protocol/bytes.ts'
+import { SESSIONS_PERSIST } from '../protocol/cluster/eviction-settings.ts'
 import { WHEN_FULL } from '../protocol/cluster/settings.ts'
 import { violated } from '../protocol/invariant.ts'
 import {
@@ -346,7 +347,7 @@ const OPTIONS = {
   },
   persistSessions: {
     flags: '--persist-sessions',
-    help: 'sessions and possible sessions survive a restart, and the cache does not',
+    help: SESSIONS_PERSIST,
     group: 'common',
     commands: ['serve'],
   },

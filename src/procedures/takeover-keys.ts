@@ -3,16 +3,8 @@
 import { formsOf, prefixesIn } from '../protocol/cluster/eviction-settings.ts'
 import { printableMessage } from '../protocol/printable.ts'
 import { KeyForm } from '../protocol/programs/key-forms.ts'
-import { needsKeeping } from '../protocol/programs/known-keys.ts'
 import { mustSurvive } from '../protocol/programs/possible-sessions.ts'
-import { Cookie } from '../transfer/cookie/cookie.ts'
-import {
-  describeEntry,
-  describeFound,
-  describeNotFound,
-  isSafe,
-} from '../transfer/cookie/report.ts'
-import { entryOf, type FoundSession, findSessions } from '../transfer/cookie/search.ts'
+import type { FoundSession } from '../transfer/cookie/search.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
 import type { GroupVerdict, Presumption } from '../transfer/memcached/fates.ts'
 import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
@@ -26,11 +18,9 @@ import { recommend } from '../transfer/memcached/recommendation.ts'
 import { type MemcachedSurvey, survey } from '../transfer/memcached/survey.ts'
 import { surveyReport } from '../transfer/memcached/survey-report.ts'
 import { describeNames, groupByUser, sumOf } from '../transfer/memcached/user-groups.ts'
-import type { Operator, ProcedureRun } from './run.ts'
+import type { ProcedureRun } from './run.ts'
+import { askCookies } from './takeover-cookies.ts'
 
-const ABOUT_COOKIE = `No key looks like a session of a known program, but your browser can show which keys are sessions.
-Log in to your site, and copy the session cookie from the browser's developer tools. It is neither shown nor stored.`
-const ASK_COOKIE = 'Paste the cookie, or press Enter to go on without it: '
 const ABOUT_QUESTIONS = `Some programs store sessions under random keys, and others store their cache that way. Say what these keys are:
   sessions  are kept, so that neither a restart nor a flush removes them
   cache     is lost now and at each restart, as with memcached
@@ -64,8 +54,10 @@ export async function chooseKeys(run: ProcedureRun, request: KeyRequest): Promis
   const { chosen, presumption } = request
   const verdicts = new Map<SurveyedPrefix, GroupVerdict>()
   const proven: ProvenEntry[] = []
+  let isCookieFound = false
   let found = await surveyWith(run, request, proven)
-  const current = (): Recommendation => recommend(found, chosen, { presumption, verdicts, proven })
+  const current = (): Recommendation =>
+    recommend(found, chosen, { presumption, verdicts, proven, isCookieFound })
   let shown = ''
   const showIfChanged = (): void => {
     const report = surveyReport(found, current())
@@ -74,22 +66,14 @@ export async function chooseKeys(run: ProcedureRun, request: KeyRequest): Promis
   }
   showIfChanged()
 
-  const { lists, hasFoundSessions } = current()
-  const sessions = await askCookie(run, request, !hasFoundSessions && lists.evict.length > 0)
-  const answers = new Map<FoundSession, GroupVerdict>()
-  for (const session of sessions) {
-    operator.say(describeFound(session))
-    const modes = { ...current(), isCacheMode: true }
-    if (isSafe(session, modes) || (session.known && !needsKeeping(session.known))) continue
-    const entry = entryOf(session)
-    const verdict = await askAboutEntry(operator, session)
-    if (entry && verdict === 'sessions') proven.push(entry)
-    else answers.set(session, verdict)
-  }
+  const { answers, entries } = await askCookies(run, request, current())
+  const sessions = [...answers.keys()]
+  proven.push(...entries)
+  isCookieFound = sessions.length > 0
   if (proven.length > 0) found = await surveyWith(run, request, proven)
   for (const [{ key }, verdict] of answers) {
     const row = possibleRowOf(key, found)
-    if (row) verdicts.set(row, verdict)
+    if (row && verdict) verdicts.set(row, verdict)
   }
   showIfChanged()
 
@@ -116,7 +100,7 @@ export async function chooseKeys(run: ProcedureRun, request: KeyRequest): Promis
   if (recommendation.acceptsPossible || !recommendation.persistsSessions)
     return { found, recommendation, sessions }
   throw new Error(
-    'without possible sessions, a restart would lose the keys marked "copied": add their prefixes to --keep, or to --except',
+    'without possible sessions, a restart would lose the keys marked "copied": omit --no-possible-sessions, or add their prefixes to --keep or to --except',
   )
 }
 
@@ -135,35 +119,6 @@ async function surveyWith(
   ]
   const found = await retrying(io, [memcached], () => survey(io, [memcached], prefixes, forms))
   return { ...found, limitBytes }
-}
-
-/** @param isOffered Whether to ask for a cookie until a key is found. */
-async function askCookie(
-  { io, operator }: ProcedureRun,
-  { memcached, cookie: given }: KeyRequest,
-  isOffered: boolean,
-): Promise<FoundSession[]> {
-  const ask = async (introduction: string): Promise<string> =>
-    isOffered ? operator.askSecret(introduction + ASK_COOKIE) : ''
-  for (let typed = given ?? (await ask(`${ABOUT_COOKIE}\n`)); typed !== ''; typed = await ask('')) {
-    const cookie = new Cookie(typed)
-    const sessions = await retrying(io, [memcached], () => findSessions(memcached, cookie))
-    if (sessions.length > 0) return sessions
-    for (const line of describeNotFound(cookie)) operator.say(line)
-  }
-  return []
-}
-
-/** The cookie has shown that some of the keys are sessions, but not that all of them are. */
-async function askAboutEntry(operator: Operator, session: FoundSession): Promise<GroupVerdict> {
-  const { known, entry } = session
-  for (const line of describeEntry(session)) operator.say(line)
-  if (!known && !entry) return 'both'
-  if (known && !known.form) return 'sessions'
-  const answers = entry?.isShared
-    ? (['both', 'sessions', 'cache'] as const)
-    : (['sessions', 'both', 'cache'] as const)
-  return operator.choose('Are such keys sessions, both sessions and cache, or only cache?', answers)
 }
 
 /** The row that has counted this key as a possible session. */

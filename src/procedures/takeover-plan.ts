@@ -13,7 +13,7 @@ import { softwareOfPrefix } from '../protocol/programs/known-keys.ts'
 import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { smallItemsWarning } from '../server/limits/small-items.ts'
-import { describeSurvival } from '../transfer/cookie/report.ts'
+import { describeSurvival, isProven } from '../transfer/cookie/report.ts'
 import type { Presumption } from '../transfer/memcached/fates.ts'
 import { assertKeysFit } from '../transfer/memcached/key-limit.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
@@ -116,6 +116,11 @@ export async function planTakeover(
     persistsSessions: planned.persistSessions === true,
   }
   for (const session of sessions) say(describeSurvival(session, modes))
+  const isKept = sessions.length > 0 && modes.lists.evict.length === 0
+  if (flags.yes && flags.cookie !== undefined && !isKept && !isProven(sessions, modes))
+    throw new Error(
+      'the cookie does not show that your sessions would be kept: run the command without --yes, or name the sessions with --keep instead of --cookie',
+    )
   const http = httpAddressOf(listeners, options)
   if (http)
     say(

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { startStandalone } from '../support/fixtures.ts'
 import { commandPath } from '../support/processes.ts'
-import { runCli } from '../support/run-cli.ts'
+import { runCli, tryCli } from '../support/run-cli.ts'
 import { digestsUnder } from '../support/session-samples.ts'
 import { KEYS, Terminal } from '../support/terminal.ts'
 
@@ -40,7 +40,7 @@ test('the proposed entry keeps the sessions through a flush and a crash', async 
   ])
   expect(check(pages[0].slice(-64))).toMatchObject({
     status: 1,
-    stdout: expect.stringContaining('No key has'),
+    stdout: expect.stringContaining('No key of a session has'),
   })
   expect([before, after].flatMap(({ output }) => output).join()).not.toContain(sessions[0])
 })
@@ -54,12 +54,21 @@ test('empty or endless input gets an error', async () => {
   expect(check('x'.repeat(70_000)).stderr).toContain('too long for a cookie')
 })
 
-test('a terminal does not echo the cookie', async () => {
+test('a cookie on the command line is refused, and not repeated', async () => {
+  const { code, stderr } = await tryCli('store', ['usage', '--cookie=9f3c07be52d1a817'])
+  expect([code, stderr.includes('9f3c'), stderr]).toEqual([
+    1,
+    false,
+    expect.stringContaining('paste'),
+  ])
+})
+
+test('a terminal does not echo the cookie, even on a second line', async () => {
   const { sessions, command } = await startSite()
   const terminal = new Terminal([process.execPath, ...command])
   try {
     await terminal.until('Paste the session cookie')
-    terminal.type(sessions[0], KEYS.enter)
+    terminal.type('Cookie:', KEYS.enter, sessions[0], KEYS.enter)
     expect(await terminal.until('{hex:16}')).not.toContain(sessions[0])
     expect(await terminal.ended()).toBe(1)
   } finally {

@@ -4,6 +4,7 @@
  * An alphabet that is too narrow would miss later sessions, so a form is as wide as its keys leave possible.
  */
 import type { Alphabet, KeyForm } from './key-forms.ts'
+import { SESSION_NAME } from './possible-sessions.ts'
 import { formOf, TOMCAT_KEY } from './session-values.ts'
 
 const ID_LENGTH_MIN = 20
@@ -20,6 +21,10 @@ export const ALNUM_CHARACTERS_MIN = 400
 /** Fewer random IDs could begin alike by chance. */
 const SHARED_NAME_KEYS_MIN = 3
 
+const SHORT_ID = /(^|[^A-Za-z0-9])(?=[A-Za-z]*\d)(?=\d*[A-Za-z])[A-Za-z0-9]{16,19}$/
+const LONG_ID = /[A-Za-z0-9]{16}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-|(?=[\w-]*[a-z\d][A-Z])[\w-]{22}$/
+const SESSION_BESIDE_ID = /(sess[a-z_]*|sid)([:/|#.].|[_-]?\d)|\d[:/|#._-]sess[a-z]*$/i
+
 export interface KeyShape<T> {
   /** null if the keys have an ID before the last ID, or a brace. */
   readonly form: KeyForm | null
@@ -30,6 +35,17 @@ export interface KeyShape<T> {
 export function isReadable(text: string): boolean {
   const parts = text.split(/[^A-Za-z0-9]+/)
   return parts.length > 1 && parts.every((part) => /^[A-Z]?[a-z]*\d*$/.test(part))
+}
+
+/** Whether the key ends in an ID that is too short for the guess of a running server. */
+export function endsInShortId(key: string): boolean {
+  return SHORT_ID.test(key)
+}
+
+/** Whether the key has the word and an ID, unlike `stats:sessions` or the title of a page. */
+export function isNamedSession(key: string): boolean {
+  if (!SESSION_NAME.test(key)) return false
+  return LONG_ID.test(key) || SESSION_BESIDE_ID.test(key)
 }
 
 /** @returns the largest first. Keys that do not end in an ID are left out. */

@@ -20,8 +20,9 @@ import { LARAVEL_ID, SESSION_NAME } from './possible-sessions.ts'
 /** Only so much of a value is examined. */
 export const EXAMINED_BYTES = 64 * 1024
 
-/** Only so much of a compressed value is inflated. Deflate's highest ratio makes 2 MiB of that. */
-const INFLATED_INPUT_BYTES = 2 * 1024
+/** Only so much of a compressed value is inflated. The second size fits the output at any ratio. */
+const INFLATED_INPUT_BYTES = [2_048, 256]
+const INFLATION = { finishFlush: constants.Z_SYNC_FLUSH, maxOutputLength: 260 * 1024 }
 /** PHP's extension memcached puts four bytes of length before the header. */
 const HEADER_OFFSETS = [0, 4]
 /** zlib's header at each level of compression, and gzip's header. */
@@ -97,12 +98,13 @@ export function recognizeSession(key: string, value: Buffer): RecognizedSession 
 /** The beginning of a compressed value, or else the value itself. */
 function inflated(value: Buffer): Buffer {
   for (const start of HEADER_OFFSETS) {
-    const input = value.subarray(start, start + INFLATED_INPUT_BYTES)
-    if (input.length < 2 || !HEADERS.includes(input.readUInt16BE(0))) continue
-    try {
-      return unzipSync(input, { finishFlush: constants.Z_SYNC_FLUSH })
-    } catch {
-      // Other bytes can look like a header.
+    if (value.length < start + 2 || !HEADERS.includes(value.readUInt16BE(start))) continue
+    for (const bytes of INFLATED_INPUT_BYTES) {
+      try {
+        return unzipSync(value.subarray(start, start + bytes), INFLATION)
+      } catch {
+        // The output is too long, or other bytes look like a header.
+      }
     }
   }
   return value

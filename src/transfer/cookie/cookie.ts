@@ -3,7 +3,7 @@
  *
  * Most programs put the ID into the cookie, perhaps encoded or beside a signature, and use that ID or its
  * digest in the key. So either a token of the cookie occurs in the key, or a token of the key in the cookie.
- * A cookie is a credential: nothing here may end up in a message.
+ * A cookie is a credential: only its name may end up in a message.
  */
 import { createHash } from 'node:crypto'
 import { isReadable, SHORT_ID_LENGTH } from '../../protocol/programs/key-shapes.ts'
@@ -16,47 +16,80 @@ const DECODINGS_MAX = 2
 const HEADER_NAME = /^\s*(set-)?cookie:\s*/i
 /** A cookie's name can occur in the keys of all users. The padding of base64 follows no name. */
 const COOKIE_NAME = /^[^=]*=(?=[^=])/
+const ATTRIBUTE = /^(domain|path|expires|max-age|samesite)=/i
+const PROBE_LENGTH = SHORT_ID_LENGTH / 2
 const QUOTES = /^["'“‘]+|["'”’]+$/g
 
-/** The part of a key that is the ID, as `[start, end)`. */
-export type IdRange = readonly [start: number, end: number]
+export interface IdMatch {
+  /** The part of the key that has the cookie's IDs is `[start, end)`. */
+  readonly start: number
+  readonly end: number
+  readonly cookie: NamedIds
+}
+
+export interface NamedIds {
+  /** Empty if the cookie has no name that is safe to show. */
+  readonly name: string
+  /** The IDs that the cookie may have, and their digests. */
+  readonly ids: readonly string[]
+}
 
 export class Cookie {
-  /** The IDs that the cookie may have, and their digests; the longest first. */
-  readonly #ids: readonly string[]
-  /** The same, on separate lines. */
-  readonly #text: string
+  /** The cookies of a header that may have an ID. */
+  readonly #cookies: readonly NamedIds[]
+  /** All parts of the IDs with `PROBE_LENGTH` characters. */
+  readonly #probes = new Set<string>()
 
   /** @param typed A value, `NAME=VALUE`, or whole headers. */
   constructor(typed: string) {
-    const values = typed
-      .split(/[;\r\n]/)
-      .map((pair) => unquoted(unquoted(pair).replace(HEADER_NAME, '').replace(COOKIE_NAME, '')))
-    const texts = values.flatMap((value) => decodingsOf(value, DECODINGS_MAX))
-    const ids = new Set(texts.flatMap((text) => [text, ...tokensOf(text)]).filter(mayBeId))
-    const digests = [...ids].flatMap((id) =>
-      DIGESTS.map((name) => createHash(name).update(id).digest('hex')),
-    )
-    this.#ids = [...ids, ...digests].sort((a, b) => b.length - a.length)
-    this.#text = this.#ids.join('\n')
+    const pairs = typed.split(/[;\r\n]/).map((pair) => unquoted(pair).replace(HEADER_NAME, ''))
+    this.#cookies = pairs
+      .filter((pair) => !ATTRIBUTE.test(pair))
+      .map(parsePair)
+      .filter(({ ids }) => ids.length > 0)
+    for (const id of this.#cookies.flatMap(({ ids }) => ids)) {
+      for (let at = 0; at + PROBE_LENGTH <= id.length; at++)
+        this.#probes.add(id.slice(at, at + PROBE_LENGTH))
+    }
   }
 
-  get hasId(): boolean {
-    return this.#ids.length > 0
+  /** How many cookies have something like an ID. */
+  get count(): number {
+    return this.#cookies.length
   }
 
-  /** @returns null unless the key has an ID of this cookie. The range covers all such IDs. */
-  locateIn(key: string): IdRange | null {
+  /** @returns null unless the key has an ID of these cookies. The range covers all such IDs. */
+  locateIn(key: string): IdMatch | null {
+    if (!this.#mayBeIn(key)) return null
     const tokens = tokensOf(key)
-    if (tokens.length === 0) return null
-    const found = [
-      ...this.#ids.filter((id) => key.includes(id)),
-      ...tokens.filter((token) => this.#text.includes(token)),
-    ]
-    if (found.length === 0) return null
-    const start = Math.min(...found.map((id) => key.indexOf(id)))
-    return [start, Math.max(...found.map((id) => key.lastIndexOf(id) + id.length))]
+    const found = this.#cookies.flatMap((cookie) =>
+      [
+        ...cookie.ids.filter((id) => key.includes(id)),
+        ...tokens.filter((token) => cookie.ids.some((id) => id.includes(token))),
+      ].map((id) => ({ start: key.indexOf(id), end: key.lastIndexOf(id) + id.length, cookie })),
+    )
+    const [first] = found.sort((a, b) => a.start - b.start)
+    return first ? { ...first, end: Math.max(...found.map(({ end }) => end)) } : null
   }
+
+  /** Rejects most keys by a few lookups. Wherever an ID is, it covers one of these parts of the key. */
+  #mayBeIn(key: string): boolean {
+    for (let at = 0; at + PROBE_LENGTH <= key.length; at += PROBE_LENGTH) {
+      if (this.#probes.has(key.slice(at, at + PROBE_LENGTH))) return true
+    }
+    return false
+  }
+}
+
+function parsePair(pair: string): NamedIds {
+  const name = COOKIE_NAME.exec(pair)?.[0] ?? ''
+  const texts = decodingsOf(unquoted(pair.slice(name.length)), DECODINGS_MAX)
+  const ids = [...new Set(texts.flatMap((text) => [text, ...tokensOf(text)]).filter(mayBeId))]
+  const digests = ids.flatMap((id) =>
+    DIGESTS.map((digest) => createHash(digest).update(id).digest('hex')),
+  )
+  const isSafe = /^[\w.-]+=$/.test(name) && tokensOf(name).length === 0
+  return { name: isSafe ? name.slice(0, -1) : '', ids: [...ids, ...digests] }
 }
 
 function unquoted(text: string): string {

@@ -18,6 +18,9 @@ import { FOREIGN_SHARE_MAX } from '../memcached/key-groups.ts'
 /** The narrowest first. */
 const ALPHABETS: readonly Alphabet[] = ['hex', 'base32', 'alnum', 'base64url', 'php64']
 const LONG_TOKEN = new RegExp(`[\\w,+/=-]{${SHORT_ID_LENGTH},}`, 'g')
+const HEX = /^[0-9a-f]+$/
+/** An ID that is a number loses its leading zeros. */
+const LENGTH_SPREAD_MAX = 3
 /** A number or an ID in a prefix, which may be that of a user. */
 const VARIABLE = /[A-Za-z0-9]*\d[A-Za-z0-9]*/g
 
@@ -29,6 +32,8 @@ export interface DerivedEntry {
   readonly count: number
   /** Whether some of those keys do not look like the session's key. */
   readonly isShared: boolean
+  /** How many keys that look like the session's key the entry misses. */
+  readonly missedCount: number
   /** Whether the entry has a number that may differ for other users. */
   readonly mayMissOthers: boolean
 }
@@ -59,6 +64,8 @@ export class Neighbours {
   /** The keys that begin like the session's key, up to its first number. */
   readonly #common: Tally
   readonly #forms: readonly Tally[]
+  /** The similar keys of `#own` whose IDs are about as long as the session's, and as much like a digest. */
+  #kinCount = 0
 
   constructor(key: string, idStart: number) {
     const prefix = key.slice(0, idStart)
@@ -80,6 +87,7 @@ export class Neighbours {
     const start = key.startsWith(prefix) ? prefix : this.#anyUsersPrefix.exec(key)?.[0]
     const tail = key.slice(start?.length ?? key.length)
     const isSimilar = outlineOf(tail) === outlineOf(this.#tail) && !isReadable(tail)
+    if (isSimilar && start === prefix && areKin(tail, this.#tail)) this.#kinCount++
     for (const tally of [this.#own, this.#common, ...this.#forms]) {
       if (tally.form ? tally.form.matches(key) : key.startsWith(tally.prefix))
         tally[isSimilar ? 'similarCount' : 'foreignCount']++
@@ -95,7 +103,9 @@ export class Neighbours {
     // An ID that begins the keys of several sessions, and no other ID, names the installation.
     if (!isCommon && ANY_ID.test(own.prefix) && (hasOtherUsers || own.similarCount < 2)) return null
     const form = this.#form()
-    const prefersPrefix = isUsable(own) && (SESSION_NAME.test(own.prefix) || !form)
+    const missedCount = Math.max(0, this.#kinCount - (form?.similarCount ?? 0))
+    const isFormNarrow = !form || (missedCount > 0 && this.#kinCount === own.similarCount)
+    const prefersPrefix = isUsable(own) && (SESSION_NAME.test(own.prefix) || isFormNarrow)
     const chosen = isCommon ? common : prefersPrefix ? own : (form ?? own)
     if (!chosen.form && chosen.prefix === '') return null
     const isAlone = own.similarCount < 2 && own.prefix !== common.prefix
@@ -104,6 +114,7 @@ export class Neighbours {
       ...(chosen.form && { form: chosen.form.text }),
       count: chosen.similarCount + chosen.foreignCount,
       isShared: chosen.isShared,
+      missedCount: chosen.form ? missedCount : 0,
       mayMissOthers: !isCommon && (hasOtherUsers || isAlone),
     }
   }
@@ -119,6 +130,10 @@ export class Neighbours {
       return form?.alphabet !== 'alnum' || areMany || !/[A-Z]/.test(this.#tail)
     })
   }
+}
+
+function areKin(a: string, b: string): boolean {
+  return Math.abs(a.length - b.length) <= LENGTH_SPREAD_MAX && HEX.test(a) === HEX.test(b)
 }
 
 function outlineOf(tail: string): string {

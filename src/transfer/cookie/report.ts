@@ -26,12 +26,12 @@ export interface Modes {
 }
 
 export function describeNotFound(cookie: Cookie): string[] {
-  if (!cookie.hasId)
+  if (cookie.count === 0)
     return [
       `That text has no ID of at least ${SHORT_ID_LENGTH} characters, so no key can be found. Copy the whole value of the session cookie from the browser's developer tools.`,
     ]
   return [
-    'No key has the ID of this cookie, or a digest of that ID. So nothing shows that your sessions are kept.',
+    'No key of a session has the ID of this cookie, or a digest of that ID. So nothing shows that your sessions are kept.',
     'That does not mean that they are elsewhere. A program can encrypt its cookie, as Laravel does, or mix other text into the digest. The session may also have ended, or belong to another cookie of the site: log in again, and paste the whole Cookie header.',
     "If no cookie finds a key, look up the prefix in the program's settings.",
   ]
@@ -41,8 +41,19 @@ export function isSafe({ key }: FoundSession, { lists, isCacheMode }: Modes): bo
   return isCacheMode && !new EvictionRule(lists).allowsKey(key)
 }
 
-export function describeFound({ name, known }: FoundSession): string {
-  return `The cookie belongs to the key ${name}${known ? `, of ${known.software}` : ''}.`
+export function isProven(found: readonly FoundSession[], modes: Modes): boolean {
+  const sessions = found.filter(({ role }) => role !== 'companion')
+  return sessions.length > 0 && sessions.every((each) => isSafe(each, modes))
+}
+
+export function describeFound({ name, cookieName, role, known }: FoundSession): string {
+  const cookie = cookieName ? `cookie ${cookieName}` : 'cookie'
+  const where = name === '<ID>' ? 'is a whole key, shown here as <ID>' : `is in the key ${name}`
+  const finding = `The ID of the ${cookie} ${where}${known ? `, of ${known.software}` : ''}.`
+  if (role === 'session') return finding
+  return role === 'companion'
+    ? `${finding} Another key is the session, so this key is probably cache.`
+    : `${finding} That key may be the session, or something that is cached for the visitor.`
 }
 
 export function describeSurvival(session: FoundSession, modes: Modes): string {
@@ -52,10 +63,12 @@ export function describeSurvival(session: FoundSession, modes: Modes): string {
   const copy = known?.use === 'cachedSession' ? ' The database has that session too.' : ''
   if (!new EvictionRule(lists).allowsKey(key))
     return `The key ${name} survives a restart, but a flush removes it, because cache mode is off.${copy}`
+  const unexcepted = { ...lists, except: [], exceptSuffix: [] }
+  const why = new EvictionRule(unexcepted).allowsKey(key) ? '' : ', because an exception covers it'
   const survivesRestart = persistsSessions ? possibleSessionsUnder(lists)(key) : !isVolatile
   return survivesRestart
-    ? `The key ${name} is not kept: it survives a restart, but a flush or an eviction removes it.${copy}`
-    : `The key ${name} is not kept: a restart, a flush or an eviction removes it.${copy}`
+    ? `The key ${name} is not kept${why}: it survives a restart, but a flush or an eviction removes it.${copy}`
+    : `The key ${name} is not kept${why}: a restart, a flush or an eviction removes it.${copy}`
 }
 
 /** What the entry would keep, or why there is none. */
@@ -69,6 +82,11 @@ export function describeEntry(session: FoundSession): string[] {
     entry.isShared
       ? `${matches}, of which some do not look like sessions. A flush would spare those too, so rather ${GIVE_A_PREFIX}.`
       : `${matches}. If your cache has keys like these too, a flush would spare them, so first ${GIVE_A_PREFIX}.`,
+    ...(entry.missedCount > 0
+      ? [
+          `That entry misses ${counted(entry.missedCount, 'similar key')}. If the IDs of your sessions vary, ${GIVE_A_PREFIX}.`,
+        ]
+      : []),
     ...(entry.mayMissOthers
       ? ["If a number in that entry differs between users, the entry misses other users' sessions."]
       : []),

@@ -3,51 +3,85 @@
 import { textOf } from '../../protocol/latin1.ts'
 import { isReadable } from '../../protocol/programs/key-shapes.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/programs/known-keys.ts'
-import { isKnownCache, isLock } from '../../protocol/programs/possible-sessions.ts'
+import { isKnownCache, isLock, SESSION_NAME } from '../../protocol/programs/possible-sessions.ts'
 import { recognizeSession } from '../../protocol/programs/session-values.ts'
 import type { Peer } from '../memcached/peer.ts'
-import type { Cookie, IdRange } from './cookie.ts'
+import type { Cookie, IdMatch } from './cookie.ts'
 import { type DerivedEntry, Neighbours } from './neighbours.ts'
 
-/** A session has a few keys at most, but a program can also cache many items under its ID. */
-const KEYS_MAX = 8
-const EXAMINED_KEYS_MAX = 1_000
+/** A program can cache many items under a session's ID. So many prefixes of such keys are examined. */
+const PREFIXES_MAX = 8
+const KEYS_MAX = 1_000
 const LONG_TOKEN = /[\w,+-]{16,}/g
+
+/**
+ * `session`: the key, its value or the circumstances show that this is the session.
+ * `companion`: another key is the session, so this key is probably that session's cache.
+ */
+export type KeyRole = 'session' | 'companion' | 'unknown'
 
 export interface FoundSession {
   /** A latin1 string that has the ID, so it must not be shown. */
   readonly key: string
   /** The key without its IDs. */
   readonly name: string
+  /** Empty if the cookie has no name that is safe to show. */
+  readonly cookieName: string
+  readonly role: KeyRole
   /** Present if the key or its value is recognized. */
   readonly known?: KnownKey
   /** null if no entry can select the key. */
   readonly entry: DerivedEntry | null
 }
 
+/** @returns one key for each prefix. Locks and well-known caches are left out. */
 export async function findSessions(source: Peer, cookie: Cookie): Promise<FoundSession[]> {
-  if (!cookie.hasId) return []
-  const ranges = new Map<string, IdRange>()
+  if (cookie.count === 0) return []
+  const byPrefix = new Map<string, IdMatch & { key: string }>()
   await source.list([''], ({ key }) => {
-    const range = ranges.size < EXAMINED_KEYS_MAX && cookie.locateIn(key)
-    if (range && !isLock(key) && (!isKnownCache(key) || recognizeKey(key))) ranges.set(key, range)
+    const match = byPrefix.size < KEYS_MAX && cookie.locateIn(key)
+    if (!match || isLock(key) || (isKnownCache(key) && !recognizeKey(key))) return
+    const prefix = key.slice(0, match.start)
+    const earlier = byPrefix.get(prefix)
+    if (!earlier || inOrder(key, earlier.key) < 0) byPrefix.set(prefix, { ...match, key })
   })
-  const candidates = [...ranges]
-    .sort(([a], [b]) => a.length - b.length || Number(a > b) - Number(a < b))
-    .slice(0, KEYS_MAX)
-    .map(([key, range]) => ({ key, range, neighbours: new Neighbours(key, range[0]) }))
-  if (candidates.length === 0) return []
+  const matches = [...byPrefix.values()]
+    .sort((a, b) => inOrder(a.key, b.key))
+    .slice(0, PREFIXES_MAX)
+  if (matches.length === 0) return []
+  const neighbours = matches.map(({ key, start }) => new Neighbours(key, start))
   await source.list([''], ({ key }) => {
-    for (const { neighbours } of candidates) neighbours.add(key)
+    for (const each of neighbours) each.add(key)
   })
-  const answers = await source.ask(candidates.map(({ key }) => ({ kind: 'fetch', key })))
-  return candidates.map(({ key, range: [start, end], neighbours }, at) => {
-    const known = recognizeKey(key) ?? knownByValue(key, answers[at]?.value)
-    const [before, after] = [key.slice(0, start), key.slice(end)].map((part) =>
-      textOf(part).replace(LONG_TOKEN, (token) => (isReadable(token) ? token : '…')),
-    )
-    return { key, name: `${before}<ID>${after}`, entry: neighbours.entry, ...(known && { known }) }
+  const answers = await source.ask(matches.map(({ key }) => ({ kind: 'fetch', key })))
+  const found = matches.map((match, at) => {
+    const known = recognizeKey(match.key) ?? knownByValue(match.key, answers[at]?.value)
+    const name = nameOf(match.key, match)
+    const isEvident = known ? /session$/i.test(known.use) : SESSION_NAME.test(name)
+    return { ...match, name, known, isEvident, entry: neighbours[at]?.entry ?? null }
   })
+  return found.map(({ key, name, known, entry, isEvident, cookie: own }) => {
+    const ofCookie = found.filter((each) => each.cookie === own)
+    // Among several cookies, the ID can be that of a visitor, under which a site caches something.
+    const isSessionCookie = cookie.count === 1 || SESSION_NAME.test(`${own.name}=`)
+    const isSession = isEvident || (ofCookie.length === 1 && isSessionCookie)
+    const isCompanion = ofCookie.some((each) => each.isEvident)
+    const role = isSession ? 'session' : isCompanion ? 'companion' : 'unknown'
+    return { key, name, cookieName: own.name, role, entry, ...(known && { known }) }
+  })
+}
+
+/** The likeliest session first. */
+function inOrder(a: string, b: string): number {
+  const named = Number(SESSION_NAME.test(b)) - Number(SESSION_NAME.test(a))
+  return named || a.length - b.length || Number(a > b) - Number(a < b)
+}
+
+function nameOf(key: string, { start, end }: IdMatch): string {
+  const [before, after] = [key.slice(0, start), key.slice(end)].map((part) =>
+    textOf(part).replace(LONG_TOKEN, (token) => (isReadable(token) ? token : '…')),
+  )
+  return `${before}<ID>${after}`
 }
 
 function knownByValue(key: string, value: Buffer | undefined): KnownKey | null {

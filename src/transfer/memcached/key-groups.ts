@@ -1,13 +1,19 @@
 /** Sorts all keys of a listing into groups: by a well-known prefix, by their form, or by any prefix. Pure. */
 import type { Io } from '../../io/io.ts'
 import type { KeyForm } from '../../protocol/programs/key-forms.ts'
-import { isReadable } from '../../protocol/programs/key-shapes.ts'
+import {
+  endsInShortId,
+  isNamedSession,
+  isReadable,
+  SHORT_ID_LENGTH,
+} from '../../protocol/programs/key-shapes.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/programs/known-keys.ts'
 import { type LogoutIndex, logoutIndexOf } from '../../protocol/programs/logout-indexes.ts'
 import {
+  isKnownCache,
+  isLock,
   isSecretCache,
   mustSurvive,
-  SESSION_NAME,
   TOKEN_LENGTH_MIN,
 } from '../../protocol/programs/possible-sessions.ts'
 import { ANY_ID, cacheBeside } from '../../protocol/programs/session-values.ts'
@@ -23,7 +29,9 @@ const KNOWN_PREFIXES_MAX = 1_000
 /** The guess misses a few random IDs, so this share of other keys does not show that a form is shared. */
 export const FOREIGN_SHARE_MAX = 1 / 1_000
 
-const FIRST_SEGMENT = /^[^:/|#]*./
+const READABLE_KEYS_MAX = 3
+/** No row shows an ID, even a short one. */
+const SHOWN_ID = new RegExp(`${ANY_ID.source}|[0-9a-f]{${SHORT_ID_LENGTH}}`)
 
 export interface SurveyedPrefix {
   /** A latin1 string; empty for all other keys. */
@@ -39,6 +47,10 @@ export interface SurveyedPrefix {
   readonly mayBeSessions: boolean
   /** Whether the name of these possible sessions says "session". */
   readonly isNamedSessions?: boolean
+  /** Whether the keys end in short IDs. They may be sessions too, but a running server would not save them. */
+  readonly hasShortIds?: boolean
+  /** Some keys of the form that are words instead of an ID. */
+  readonly readableKeys?: readonly string[]
   /** The software of which some values are sessions, while other values are not recognized. */
   readonly partlyOf?: string
   /** Whether the form also matches cached keys, or keys of other groups. */
@@ -80,15 +92,12 @@ class Reservoir {
     this.sample[at] = { key, valueBytes: bytes, isKept: false, weight: 1, expires, source }
   }
 
-  /**
-   * @param shared A prefix that all keys have.
-   * @param cached If these keys are possible sessions: a sample of the other keys.
-   */
-  rows(shared: string, cached?: readonly SampledKey[]): SurveyedPrefix[] {
+  /** @param shared A prefix that all keys have. */
+  rows(shared: string): SurveyedPrefix[] {
     const scaled = (value: number): number => Math.round((value * this.#count) / this.sample.length)
     const groups = new Map<string, SampledKey[]>()
     for (const [found, members] of groupByPrefix(this.sample)) {
-      const withoutId = found.slice(0, ANY_ID.exec(found)?.index)
+      const withoutId = found.slice(0, SHOWN_ID.exec(found)?.index)
       const prefix = withoutId.length > shared.length ? withoutId : shared
       if (members.length > 0) groups.set(prefix, [...(groups.get(prefix) ?? []), ...members])
     }
@@ -97,28 +106,9 @@ class Reservoir {
       items: scaled(members.length),
       bytes: scaled(members.reduce((sum, { valueBytes }) => sum + valueBytes, 0)),
       itemsWithoutExpiry: scaled(members.filter(({ expires }) => !expires).length),
-      mayBeSessions: cached !== undefined,
-      ...(cached && namingOf(prefix, members, cached)),
+      mayBeSessions: false,
     }))
   }
-}
-
-/** Among the cached keys of one prefix, a few can mention a session, as the titles of pages do. */
-function namingOf(
-  prefix: string,
-  members: readonly SampledKey[],
-  cached: readonly SampledKey[],
-): Pick<SurveyedPrefix, 'isPrefixShared' | 'isNamedSessions'> {
-  const isPrefixShared = cached.some(({ key }) => key.startsWith(prefix))
-  const names = members.map(({ key }) =>
-    isPrefixShared ? prefix || (FIRST_SEGMENT.exec(key)?.[0] ?? '') : key,
-  )
-  return { isPrefixShared, isNamedSessions: areNamedSessions(names) }
-}
-
-/** A random ID can spell the word too, so most names must have it. */
-function areNamedSessions(names: readonly string[]): boolean {
-  return 2 * names.filter((name) => SESSION_NAME.test(name)).length > names.length
 }
 
 export class FormGroup {
@@ -126,6 +116,7 @@ export class FormGroup {
   readonly counts = { items: 0, bytes: 0, itemsWithoutExpiry: 0 }
   /** The keys of this form that do not look like sessions, and for a mere guess those of other groups. */
   foreignCount = 0
+  readonly #readableKeys: string[] = []
   readonly #sessions = new Reservoir(FORM_SAMPLE_ITEMS)
   /** Readable keys have a sample of their own, or many sessions would hide a few of them. */
   readonly #others = new Reservoir(FORM_SAMPLE_ITEMS)
@@ -141,6 +132,8 @@ export class FormGroup {
   add(item: DumpedItem, source: number, random: Io['random'], isPossible: boolean): void {
     count(this.counts, item)
     if (!isPossible) this.foreignCount++
+    const isWords = !isPossible && isReadable(item.key.slice(this.candidate.form.prefix.length))
+    if (isWords && this.#readableKeys.length < READABLE_KEYS_MAX) this.#readableKeys.push(item.key)
     const reservoir = isPossible ? this.#sessions : this.#others
     reservoir.add(item, source, random)
   }
@@ -153,16 +146,21 @@ export class FormGroup {
     const isFormShared = this.foreignCount > FOREIGN_SHARE_MAX * row.items
     if (software && !evidence.includes(null) && (this.candidate.isExclusive || !isFormShared))
       return { ...row, mayBeSessions: false, known: { software, use: 'session', prefix, form } }
-    const isNamedSessions = areNamedSessions(this.sample.map(({ key }) => key))
-    return {
-      ...row,
-      mayBeSessions: true,
+    // A random ID can spell the word too, so most keys must have it.
+    const { sample } = this
+    const isNamedSessions =
+      2 * sample.filter(({ key }) => isNamedSession(key)).length > sample.length
+    const doubts = {
       isFormShared,
-      isNamedSessions,
+      readableKeys: this.#readableKeys,
       ...(software && { partlyOf: software }),
     }
+    return { ...row, mayBeSessions: true, isNamedSessions, ...doubts }
   }
 }
+
+/** Possible sessions whose name says so, other possible sessions, keys with short IDs, and the rest. */
+type Kind = 'named' | 'sessions' | 'short' | 'others'
 
 export class KeyGroups {
   readonly totals = { items: 0, bytes: 0, itemsWithoutExpiry: 0 }
@@ -171,8 +169,8 @@ export class KeyGroups {
   hasSecrets = false
   readonly #random: Io['random']
   readonly #rowsOfKnown = new Map<string, SurveyedPrefix>()
-  /** Possible sessions have a sample of their own, or many pages would hide a few of them. */
-  readonly #samples: readonly { prefix: string; sessions: Reservoir; others: Reservoir }[]
+  /** Each kind has a sample of its own, or many pages would hide a few sessions. */
+  readonly #samples: readonly ({ prefix: string } & Record<Kind, Reservoir>)[]
   readonly #cacheTests: readonly ((key: string) => boolean)[]
 
   /**
@@ -187,7 +185,9 @@ export class KeyGroups {
       .sort((a, b) => b.length - a.length)
       .map((prefix) => ({
         prefix,
+        named: new Reservoir(SAMPLE_ITEMS),
         sessions: new Reservoir(SAMPLE_ITEMS),
+        short: new Reservoir(SAMPLE_ITEMS),
         others: new Reservoir(SAMPLE_ITEMS),
       }))
   }
@@ -215,7 +215,7 @@ export class KeyGroups {
         isTaken = true
       } else if (!isExclusive) group.foreignCount++
     }
-    if (!isTaken) sample[isPossible ? 'sessions' : 'others'].add(item, source, this.#random)
+    if (!isTaken) sample[kindOf(key, isPossible)].add(item, source, this.#random)
   }
 
   #rowOfKnown(known: KnownKey | null): SurveyedPrefix | undefined {
@@ -231,17 +231,34 @@ export class KeyGroups {
 
   /** A sample of the possible sessions that no form has taken. */
   get formlessSessions(): SampledKey[] {
-    return this.#samples.flatMap(({ sessions }) => sessions.sample)
+    return this.#samples.flatMap(({ named, sessions }) => [...named.sample, ...sessions.sample])
   }
 
   /** The rows of all groups but `forms`. */
   get prefixRows(): SurveyedPrefix[] {
-    const sampled = this.#samples.flatMap(({ prefix, sessions, others }) => [
-      ...sessions.rows(prefix, others.sample),
-      ...others.rows(prefix),
-    ])
+    const sampled = this.#samples.flatMap(({ prefix, named, sessions, short, others }) => {
+      const cached = [...short.sample, ...others.sample]
+      const possible = (sample: Reservoir, isNamedSessions: boolean): SurveyedPrefix[] =>
+        sample.rows(prefix).map((row) => ({
+          ...row,
+          mayBeSessions: true,
+          isNamedSessions,
+          isPrefixShared: cached.some(({ key }) => key.startsWith(row.prefix)),
+        }))
+      return [
+        ...possible(named, true),
+        ...possible(sessions, false),
+        ...short.rows(prefix).map((row) => ({ ...row, hasShortIds: true })),
+        ...others.rows(prefix),
+      ]
+    })
     return [...this.#rowsOfKnown.values(), ...sampled]
   }
+}
+
+function kindOf(key: string, isPossible: boolean): Kind {
+  if (isPossible) return isNamedSession(key) ? 'named' : 'sessions'
+  return endsInShortId(key) && !isKnownCache(key) && !isLock(key) ? 'short' : 'others'
 }
 
 function isShortId(id: string): boolean {

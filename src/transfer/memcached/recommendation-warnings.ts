@@ -46,9 +46,13 @@ export function warningsFor(circumstances: Circumstances): string[] {
         `an entry has no wildcard, so the entries for ${keys} miss a key with a new name or number in place of the *: ${GIVE_A_PREFIX}`,
     ),
     ...warnOf(
-      ({ fate, known }) => fate === 'copy' && !known,
+      ({ fate, known, verdict }) => fate === 'copy' && !known && verdict !== 'cache',
       (keys) =>
         `there may be sessions among ${keys}, so --persist-sessions saves every key that looks like a session. ${EVICTABLE}. This can save half of a cache, such as its pages without the counter that purges them, and outdated pages then return after a restart`,
+    ),
+    ...warnOf(
+      ({ fate, verdict }) => fate === 'copy' && verdict === 'cache',
+      (keys) => `--persist-sessions cannot tell one group from another, so it saves ${keys} too`,
     ),
     ...warnOf(
       ({ fate, known }) => fate === 'copy' && known,
@@ -66,10 +70,12 @@ export function warningsFor(circumstances: Circumstances): string[] {
       (keys) => `there are sessions among ${keys}, but they are treated as cache`,
     ),
     ...warnOf(
-      ({ fate, verdict, mayBeSessions, partlyOf }) =>
-        hasFoundSessions && fate === 'cache' && verdict === 'cache' && mayBeSessions && !partlyOf,
+      ({ fate, verdict, mayBeSessions, hasShortIds, partlyOf }) =>
+        hasFoundSessions &&
+        fate === 'cache' &&
+        (hasShortIds || (verdict === 'cache' && mayBeSessions && !partlyOf)),
       (keys) =>
-        `there may be another program's sessions among ${keys}. Those keys are treated as cache, so they are lost now and at each restart, as with memcached. To find out, give that program's cookie to raftcached takeover --cookie`,
+        `there may be another program's sessions among ${keys}. Those keys are treated as cache, so they are lost now and at each restart, as with memcached. To find out, give the cookies of all your programs to raftcached takeover --cookie, or later to raftcached usage --cookie`,
     ),
     ...warnOf(
       ({ fate, known }) => fate === 'cache' && known?.use === 'lock',
@@ -85,8 +91,9 @@ export function warningsFor(circumstances: Circumstances): string[] {
 }
 
 function noSessionsWarning({ isVolatile, persistsSessions, isAutomatic }: Circumstances): string {
-  const finding = `no key looks like a session of a known program${isAutomatic ? '' : ', or has a chosen prefix'}`
+  const unless = isAutomatic ? '' : ', unless your entries cover them'
+  const finding = 'no key looks like a session of a known program, so your sessions may be lost now'
   return isVolatile || persistsSessions
-    ? `${finding}, so your sessions may be lost now and at each restart. ${FIND_SESSIONS}`
-    : `${finding}, so your sessions may be lost now and at each flush. The whole cache goes to disk, and can be outdated after a restart, because deletes fail while the server is down. ${FIND_SESSIONS}`
+    ? `${finding} and at each restart${unless}. ${FIND_SESSIONS}`
+    : `${finding} and at each flush${unless}. The whole cache goes to disk, and can be outdated after a restart, because deletes fail while the server is down. ${FIND_SESSIONS}`
 }

@@ -57,6 +57,8 @@ export interface Decisions {
   /** For rows of the survey. */
   readonly verdicts?: ReadonlyMap<SurveyedPrefix, GroupVerdict>
   readonly proven?: readonly ProvenEntry[]
+  /** Whether a cookie has found a key, with or without an entry. */
+  readonly isCookieFound?: boolean
 }
 
 export interface Recommendation {
@@ -68,7 +70,7 @@ export interface Recommendation {
   readonly acceptsPossible: boolean
   /** In the order of the survey's. */
   readonly rows: readonly JudgedRow[]
-  /** Whether any key is known to be a session, or has an entry that the operator has chosen. */
+  /** Whether any key is known to be a session, or looks like a session and is kept. */
   readonly hasFoundSessions: boolean
   readonly keptIndexes: readonly LogoutIndex[]
   readonly keptBytes: number
@@ -82,7 +84,12 @@ export type ChosenLists = { readonly [Name in ListName]?: PrefixList | undefined
 export function recommend(
   survey: MemcachedSurvey,
   chosen: ChosenLists = {},
-  { presumption = 'byEvidence', verdicts = new Map(), proven = [] }: Decisions = {},
+  {
+    presumption = 'byEvidence',
+    verdicts = new Map(),
+    proven = [],
+    isCookieFound = false,
+  }: Decisions = {},
 ): Recommendation {
   const declared = survey.prefixes.filter((row) => verdicts.get(row) === 'sessions')
   const recognized = proven.reduce(withEntry, listsFor(survey, chosen))
@@ -114,8 +121,9 @@ export function recommend(
     rows,
     hasFoundSessions:
       survey.prefixes.some((row) => isSessions(row) || row.partlyOf) ||
+      isCookieFound ||
       [...verdicts.values()].includes('both') ||
-      kept.some(({ known }) => !known),
+      kept.some(({ mayBeSessions, hasShortIds }) => mayBeSessions || hasShortIds),
     keptIndexes: indexes.filter(({ prefix }) => isKept(prefix, lists)),
     keptBytes: sumOf(kept, 'bytes'),
     sessionsWithoutExpiry: sumOf(survey.prefixes.filter(isSessions), 'itemsWithoutExpiry'),

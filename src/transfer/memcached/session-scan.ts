@@ -20,7 +20,7 @@ export interface SessionScan {
   readonly missed: readonly SurveyedPrefix[]
   /** The kept forms that also match values which are no sessions. */
   readonly tooWide: readonly SurveyedPrefix[]
-  /** Whether any key is a recognized session, or is kept by an entry that we cannot judge. */
+  /** Whether any key is a recognized session, or looks like a session and is kept. */
   readonly hasSessions: boolean
   /** These keep the recognized keys among them. */
   readonly commands: readonly string[]
@@ -42,12 +42,13 @@ export async function scanSessions(
     software: softwareIn(prefixes),
     missed,
     tooWide: kept.filter(
-      ({ form, partlyOf, isFormShared }) =>
-        (partlyOf || isFormShared) && forms.some(({ text }) => text === form),
+      ({ form, partlyOf, readableKeys }) =>
+        (partlyOf || readableKeys?.length) && forms.some(({ text }) => text === form),
     ),
     hasSessions:
       prefixes.some(({ known, partlyOf }) => known?.use === 'session' || partlyOf) ||
-      (lists.evict.length > 0 && kept.some(({ known }) => !known)),
+      (lists.evict.length > 0 &&
+        kept.some(({ mayBeSessions, hasShortIds }) => mayBeSessions || hasShortIds)),
     commands:
       keepAdviceFor({ keep: lists.keep, except: lists.except ?? [], found, isVolatile: false })
         ?.commands ?? [],

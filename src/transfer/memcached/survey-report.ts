@@ -43,7 +43,11 @@ export function surveyReport(survey: MemcachedSurvey, recommendation: Recommenda
   const { keptBytes, sessionsWithoutExpiry } = recommendation
   const line = (items: string, bytes: string, fate: string, prefix: string): string =>
     `${items.padStart(10)} ${bytes.padStart(10)}  ${fate.padEnd(6)}  ${prefix}`
-  const rows = joinedByUser(recommendation.rows).filter(
+  const labelled = recommendation.rows.map((row) => ({
+    ...row,
+    mayBeSessions: row.mayBeSessions || row.hasShortIds === true,
+  }))
+  const rows = joinedByUser(labelled).filter(
     ({ known, fate }, at) => known || fate !== 'cache' || at < ROWS_MAX,
   )
   const share = Math.round((100 * keptBytes) / limitBytes)

@@ -63,7 +63,9 @@ export function describeKeys(rows: readonly SurveyedPrefix[]): string {
 
 export function describeNames(rows: readonly SurveyedPrefix[]): string {
   const groups = groupByUser(rows)
-  const names = groups.slice(0, NAMED_MAX).map(({ name }) => textOf(name) || 'no common prefix')
+  const names = groups
+    .slice(0, NAMED_MAX)
+    .map(({ name }) => textOf(name) || 'without a common prefix')
   return listed([
     ...names,
     ...(groups.length > NAMED_MAX ? [`${groups.length - NAMED_MAX} more`] : []),

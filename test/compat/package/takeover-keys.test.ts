@@ -38,6 +38,8 @@ function defineTests() {
       const machine = await bootSite()
       const takeover = `echo i_like=${SESSION} | raftcached takeover --cookie`
       const refused = await machine.run(`! ${takeover} 2>&1`)
+      const wrong = `! echo 0123456789abcdef | raftcached takeover --cookie --yes 2>&1`
+      expect(await machine.run(wrong)).toContain('memcached is unchanged')
       const [, flags] = /add (--yes.*) to proceed/.exec(refused) ?? []
       const screen = await machine.run(`${takeover} ${flags} 2>&1; cat /etc/raftcached/serve.env`)
       expect(screen).toContain('survives a restart and a flush')

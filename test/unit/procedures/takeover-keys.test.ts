@@ -13,6 +13,7 @@ async function converse(keys: string[], typed: string[] = [], request = {}) {
   const say = (line: string) => screen.push(line)
   const operator = {
     say,
+    note: say,
     warn: say,
     async askSecret(question: string) {
       questions.push(question)
@@ -75,6 +76,7 @@ test('without known sessions, the cookie comes first, and makes the other keys c
     expect.stringContaining('Paste the cookie'),
     expect.stringContaining('Paste the cookie'),
     expect.stringMatching(/^Are such keys.* sessions$/),
+    expect.stringContaining("another program's cookie"),
     'What are these 20 keys (last_commit:{hex:64})? cache',
   ])
   expect(flags).toBe('--keep-id {hex:16} --cache-mode --volatile-cache --when-full evict')
@@ -104,7 +106,8 @@ test('sessions with the form of the cache persist beside known sessions, and nee
   const keys = digestsUnder('', 16, 9)
   for (const request of [{}, { cookie: keys[0] }]) {
     const { flags, screen, questions } = await converse([PHP, ...keys], ['both'], request)
-    expect([questions.length, flags.includes('--keep-id')]).toEqual([1, false])
+    expect(questions.filter((each) => each.includes('?'))).toHaveLength(1)
+    expect(flags).not.toContain('--keep-id')
     expect(flags).toContain('--persist-sessions')
     expect(screen).toContain('give those sessions a prefix of their own')
   }
@@ -118,4 +121,52 @@ test('a script copies possible sessions, and learns the flag that treats them as
   const advised = await converse(keys, [], { presumption: 'cache' })
   expect([advised.flags.includes('--volatile-cache'), advised.questions]).toEqual([true, []])
   expect(advised.screen).toContain('lost now and at each restart')
+})
+
+test('the cookies of two programs keep the sessions of both', async () => {
+  const [first, second] = [digestsUnder('', 8, 5), digestsUnder('b:', 16, 5)]
+  const { flags } = await converse([...first, ...second], [first[0], '', second[0].slice(2)])
+  expect(flags).toContain('--keep-id {hex:16} b:{hex:32} --cache-mode --volatile-cache')
+})
+
+test("the cache under a session's ID is not kept with the session", async () => {
+  const ids = digestsUnder('', 16, 5)
+  const keys = ids.flatMap((id) => [`web_session:${id}`, `perms:${id}`])
+  const { flags } = await converse(keys, [], { cookie: ids[0] })
+  expect(flags).toBe('--keep web_session: --cache-mode --volatile-cache --when-full evict')
+})
+
+test("a visitor's ID among several cookies keeps nothing by default", async () => {
+  const [visitor, encrypted] = digestsUnder('', 16, 2)
+  const keys = [`recs:${visitor}`, ...digestsUnder('', 20, 5)]
+  const { flags, screen } = await converse(keys, [], {
+    cookie: `app=${encrypted}; visitor=${visitor}`,
+  })
+  expect(flags).toBe('--cache-mode --persist-sessions --when-full evict')
+  expect(screen).toContain('of the cookie visitor')
+})
+
+test("short IDs are listed as another program's possible sessions, and are never shown", async () => {
+  const [id, ...others] = digestsUnder('', 8, 20)
+  const parts = Array.from({ length: 30 }, (_, at) => `user:${id}:f${at}`)
+  const { screen } = await converse([PHP, id, ...others, ...parts])
+  expect(screen).toMatch(/another program's sessions among 20 keys .*--cookie/)
+  expect(screen).not.toContain(id)
+})
+
+test('a kept prefix without IDs does not count as found sessions', async () => {
+  const keys = ['cart:1', ...digestsUnder('', 8, 5)]
+  const { screen, questions } = await converse(keys, [], { chosen: { keep: ['cart:'] } })
+  expect(questions).toEqual([expect.stringContaining('Paste the cookie')])
+  expect(screen).toContain('your sessions may be lost')
+})
+
+test("sessions that are named after a user's number persist, and the screen says what else does", async () => {
+  const keys = digestsUnder('', 16, 200).flatMap((id, at) => [
+    `${at}:session:${id}`,
+    `${at}:list.${id}`,
+  ])
+  const { flags, screen } = await converse([PHP, ...keys])
+  expect(flags).toContain('--persist-sessions')
+  expect(screen).toMatch(/saves 200 keys .* too/)
 })

@@ -182,3 +182,31 @@ test('says what it means if no key is found', async () => {
   expect(describeNotFound(new Cookie(base64url(1))).join()).toContain('does not mean')
   expect(describeNotFound(new Cookie('PHPSESSID')).join()).toContain('has no ID')
 })
+
+test('IDs whose alphabet or length varies get their prefix, or a warning', async () => {
+  const ids = many(60, (at) =>
+    BigInt(`0x${hex(at)}`)
+      .toString(36)
+      .slice(0, 23 + (at % 3)),
+  )
+  const [prefixed] = await find(
+    ids[0],
+    ids.map((id) => `u:${id}`),
+  )
+  expect(prefixed.entry).toMatchObject({ prefix: 'u:', count: 60, missedCount: 0 })
+  const [bare] = await find(ids[0], ids)
+  expect(describeEntry(bare).join()).toContain('misses 40 similar keys')
+})
+
+test('many cached items under the ID do not hide the session', async () => {
+  const keys = [...many(30, (at) => `f:${hex(1)}:${at}`), `application_store:${hex(1)}`]
+  expect((await find(hex(1), keys)).map(({ name, role }) => [name, role])).toEqual([
+    ['f:<ID>:0', 'unknown'],
+    ['application_store:<ID>', 'unknown'],
+  ])
+})
+
+test('the attributes of Set-Cookie find no key', async () => {
+  const header = `Set-Cookie: sid=${hex(1)}; Domain=mycompanyintranet.com`
+  expect(await find(header, ['page:mycompanyintranet:1'])).toEqual([])
+})

@@ -87,6 +87,7 @@ test.each([
   [[`${HEX}_session`], true],
   [['app:sid:1', 'app:sid:2'], true],
   [[`query:${HEX}`], false],
+  [['stats:sessions'], false],
   [['page:1', 'page:2', 'page:jam-session', 'page:session-notes'], false],
 ])('beside known sessions, %j persist only if their name says so: %s', async (keys, expected) => {
   expect((await adviceFor([RAILS, 'menu', ...keys])).persistsSessions).toBe(expected)
