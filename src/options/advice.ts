@@ -1,4 +1,12 @@
-/** Advice as data, and its text for each kind of server; see docs/internals/architecture.md. Pure. */
+/**
+ * Advice as data, and its text for each kind of server. Pure.
+ *
+ * Advice that differs between the deployments is an `Advice`. Write a command as `raftcached NAME`, with
+ * every required argument, and with placeholders in capitals, because test/unit/advice.test.ts gives the
+ * commands in all messages to the real parsers. Where the deployment is unknown, name only flags that both
+ * `serve` and `addsrv` take. Name a member of a token cluster by its peer address, because its client
+ * address is usually loopback.
+ */
 
 import { shellWord } from '../protocol/words.ts'
 import { flagOf, optionNamed, type ServerFlags } from './table.ts'

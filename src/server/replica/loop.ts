@@ -1,6 +1,11 @@
 /**
- * Drives the Raft core. Input only schedules a turn. A turn executes each `Ready` in the order that
- * docs/internals/architecture.md describes, sends the replies, and sets one timer for the next deadline.
+ * Drives the Raft core. Input only schedules a turn.
+ *
+ * A turn first installs a received snapshot, if there is one. It then sends messages, because the
+ * followers' disks take longest, and starts its own append. Next it applies the committed entries, and
+ * serves lagging followers and reads. Finally, it writes each connection's replies with one system call,
+ * and sets one timer for the next deadline. If the term or the vote has changed, messages and reads wait
+ * until that change is synced.
  *
  * A turn waits for the disk only to save a vote or to install a snapshot. No other turn begins
  * meanwhile, but requests still time out.
