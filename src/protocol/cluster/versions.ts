@@ -104,7 +104,10 @@ export const SINCE = {
   relay: 17,
   /** A follower that catches up sends `processed`. */
   catchUpReports: 17,
-  /** The eviction lists `keepId` and `exceptSuffix`. */
+  /**
+   * The eviction lists `keepId` and `exceptSuffix`. Forms need their own list: braces are legal in a
+   * prefix, so version 0.7 would read a form in `keep` literally, and delete its keys.
+   */
   keyForms: 17,
   /** The tunnel `state`, and `isForming` in the configuration (discovery/peer-list). */
   peerLists: 17,

@@ -5,6 +5,8 @@
  * The store treats a record that matches both as absent, even if its key has become kept since. Such
  * records are reclaimed in steps, in the order of the arena, so that whole segments become free early.
  *
+ * CAS uniques could not date the items instead, because clients may choose them.
+ *
  * Flushed records are local to this server: no count, snapshot or reply depends on whether they have been
  * reclaimed. A record that predates a flush must not be updated in place, or the flush would cover its new value.
  */
