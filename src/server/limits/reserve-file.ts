@@ -4,7 +4,8 @@
  *
  * Reported free space ignores quotas and allocation units, but the space of this file is certain.
  * It suffices to finish writes in flight, to vote, to empty the cache, and to elect a leader that
- * can serve reads. A copy-on-write file system may refuse even that.
+ * can serve reads. A copy-on-write file system may refuse even that, so preallocating the whole log
+ * would guarantee nothing more.
  */
 import { type Disk, isOutOfSpace } from '../../io/io.ts'
 
