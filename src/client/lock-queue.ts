@@ -4,6 +4,7 @@
  * A waiter draws a ticket from a counter, and the waiter that acquires the lock publishes its ticket
  * as the current turn. The next ticket tries as soon as the lock is free. Later tickets try only if
  * the lock stays free, so a waiter that died or gave up delays the others only briefly.
+ * Random backoff would need no counter, but would starve the waiters that keep losing.
  *
  * The queue is advisory: only the lock's own item grants the lock. If the queue's items are lost or
  * cannot be written, or a client ignores them, the only costs are extra attempts and short delays.
