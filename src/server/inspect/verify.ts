@@ -4,6 +4,16 @@
  * The directory may be a copy taken while the server was running. Every checksummed byte is read,
  * nothing is modified, and a failure in one file does not stop the checks of the others.
  *
+ * These count as corruption:
+ *
+ * - a checksum failure, or bytes after the end of a snapshot;
+ * - a gap in the log, a decreasing term, or a replaced committed entry;
+ * - an unfinished repair;
+ * - a log that does not connect to the snapshot, or a vote older than the log;
+ * - files of different clusters, groups or servers.
+ *
+ * Missing entries at the end of the log are detected only if another file refers to them.
+ *
  * The normal results of a crash are not corruption: a torn write after the last seal, vote copies
  * that differ, or a temporary file. Bad padding in the vote file is only a note, as it is unused.
  */
