@@ -108,7 +108,7 @@ function linesOfScan(scan: SessionScan, settings: StatLines): string[] {
   const rowLine = (kind: string) => (row: SurveyedPrefix) =>
     lineOf([countOf(row.items), shortSizeText(row.bytes)], kind, printableMessage(nameOfRow(row)))
   const allKept = [
-    'A scan of all keys has found no session that is not kept.',
+    'A scan of all keys has found no session that is not kept. It can miss those of a program that we do not know, which raftcached usage --cookie finds.',
     ...(settings.has('persist_sessions') ? [SWITCH] : []),
   ]
   return [

@@ -70,7 +70,7 @@ async function askAbout(operator: Operator, session: FoundSession): Promise<Grou
   if (known && !known.form) return 'sessions'
   const verdict = await operator.choose(
     QUESTION,
-    role === 'session' && !entry?.isShared
+    role === 'session' && !entry?.isShared && !entry?.missedCount
       ? ['sessions', 'cache', 'both', 'unsure']
       : ['unsure', 'sessions', 'cache', 'both'],
   )

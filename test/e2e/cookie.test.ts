@@ -19,15 +19,17 @@ async function startSite() {
   const command = [commandPath('store'), 'usage', '--cookie', '--server', server.address]
   const check = (input: string | Buffer) =>
     spawnSync(process.execPath, command, { input, encoding: 'utf8' })
-  return { server, sessions, pages, command, check }
+  return { server, sessions, command, check }
 }
 
 test('the proposed entry keeps the sessions through a flush and a crash', async () => {
-  const { server, sessions, pages, check } = await startSite()
+  const { server, sessions, check } = await startSite()
   const cookie = `Cookie: lang=en-US; i_like=${sessions[0]}\r\n`
   const before = check(cookie)
   expect([before.status, before.stdout]).toEqual([1, expect.stringContaining('is not kept')])
-  const [, ...words] = /raftcached config .*/.exec(before.stdout)[0].replaceAll("'", '').split(' ')
+  const [, ...words] = `${/raftcached config .*/.exec(before.stdout)}`
+    .replaceAll("'", '')
+    .split(' ')
   await runCli('store', [...words, '--server', server.address])
 
   await runCli('client', ['flush', '--server', server.address])
@@ -38,7 +40,7 @@ test('the proposed entry keeps the sessions through a flush and a crash', async 
     0,
     expect.stringContaining('survives a restart and a flush'),
   ])
-  expect(check(pages[0].slice(-64))).toMatchObject({
+  expect(check(`${digestsUnder('', 16, 1)}`)).toMatchObject({
     status: 1,
     stdout: expect.stringContaining('No key of a session has'),
   })
@@ -68,7 +70,7 @@ test('a terminal does not echo the cookie, even on a second line', async () => {
   const terminal = new Terminal([process.execPath, ...command])
   try {
     await terminal.until('Paste the session cookie')
-    terminal.type('Cookie:', KEYS.enter, sessions[0], KEYS.enter)
+    terminal.type('Cookie:', KEYS.enter, `${sessions[0]}`, KEYS.enter)
     expect(await terminal.until('{hex:16}')).not.toContain(sessions[0])
     expect(await terminal.ended()).toBe(1)
   } finally {

@@ -132,7 +132,7 @@ test('a scan names the kept forms that match other values, and no other form', a
     server,
     pagesOf(['product_recommendations_id_10000', 'most-popular-articles-of-this-month-1000']),
   )
-  expect((await scan()).match(/\{.*\}/g).sort()).toEqual(forms.slice(0, 2))
+  expect((await scan())?.match(/\{.*\}/g)?.sort()).toEqual(forms.slice(0, 2))
   expect(await scan()).toContain('such as product_recommendations_id_10000')
   await run(server, 'config', 'except', '--add', 'product_', 'most-')
   expect(await scan()).toBeUndefined()

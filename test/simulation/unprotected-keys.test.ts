@@ -67,7 +67,7 @@ test('a cluster reports the sessions that only their values reveal, and every me
   const scenario = await started(1)
   const { cluster } = scenario
   const { look } = watch(cluster)
-  const pages = digestsUnder('', 16, 20).map((key) => [key, 'p'.repeat(100)])
+  const pages = digestsUnder('', 16, 20).map((key) => [key, 'p'.repeat(100)] as const)
   const sessions = Object.entries(sessionsOf(programOf('{hex:32}'), 70))
   const connection = scenario.connect(followerOf(scenario))
   for (const [key, value] of [...pages, ...sessions])
@@ -79,7 +79,7 @@ test('a cluster reports the sessions that only their values reveal, and every me
   await cluster.pass(1_000)
   expect((await look()).problems).toMatchObject([warning])
   for (const { replica } of cluster.servers)
-    expect(unprotectedIn(replica.state).found).toMatchObject([{ form: '{hex:32}' }])
+    expect(replica && unprotectedIn(replica.state).found).toMatchObject([{ form: '{hex:32}' }])
 
   await configure(cluster, 'eviction keep-id {hex:32}')
   await cluster.pass(1_000)

@@ -8,7 +8,10 @@ export const SURVEY_IO = { clock: { monotonicMs: () => 0 }, random: { float: () 
 
 export function surveyOf(
   keys: readonly string[],
-  { configured = [] as string[], ...options } = {},
+  {
+    configured = [],
+    ...options
+  }: Parameters<typeof memcachedWith>[1] & { configured?: string[] } = {},
 ) {
   return survey(SURVEY_IO, [memcachedWith(keys, options)], configured)
 }

@@ -97,7 +97,8 @@ export class Neighbours {
   /** null if no entry can select the session's key without naming an ID. */
   get entry(): DerivedEntry | null {
     const [own, common] = [this.#own, this.#common]
-    const hasOtherUsers = common.similarCount > own.similarCount
+    const otherUsersCount = common.similarCount - own.similarCount
+    const hasOtherUsers = otherUsersCount > 0
     const isUsable = ({ prefix, isShared }: Tally): boolean => prefix !== '' && !isShared
     const isCommon = hasOtherUsers && isUsable(common)
     // An ID that begins the keys of several sessions, and no other ID, names the installation.
@@ -114,8 +115,8 @@ export class Neighbours {
       ...(chosen.form && { form: chosen.form.text }),
       count: chosen.similarCount + chosen.foreignCount,
       isShared: chosen.isShared,
-      missedCount: chosen.form ? missedCount : 0,
-      mayMissOthers: !isCommon && (hasOtherUsers || isAlone),
+      missedCount: (chosen.form ? missedCount : 0) + (isCommon ? 0 : otherUsersCount),
+      mayMissOthers: !hasOtherUsers && isAlone,
     }
   }
 

@@ -84,7 +84,7 @@ export function describeEntry(session: FoundSession): string[] {
       : `${matches}. If your cache has keys like these too, a flush would spare them, so first ${GIVE_A_PREFIX}.`,
     ...(entry.missedCount > 0
       ? [
-          `That entry misses ${counted(entry.missedCount, 'similar key')}. If the IDs of your sessions vary, ${GIVE_A_PREFIX}.`,
+          `That entry misses ${counted(entry.missedCount, 'similar key')}. If those are other users' sessions, ${GIVE_A_PREFIX}.`,
         ]
       : []),
     ...(entry.mayMissOthers

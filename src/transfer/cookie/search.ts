@@ -12,6 +12,7 @@ import { type DerivedEntry, Neighbours } from './neighbours.ts'
 /** A program can cache many items under a session's ID. So many prefixes of such keys are examined. */
 const PREFIXES_MAX = 8
 const KEYS_MAX = 1_000
+const LEADING_WORDS = /^([A-Za-z][a-z]+[_:.-])+(?=.{16})/
 const LONG_TOKEN = /[\w,+-]{16,}/g
 
 /**
@@ -49,16 +50,19 @@ export async function findSessions(source: Peer, cookie: Cookie): Promise<FoundS
     .sort((a, b) => inOrder(a.key, b.key))
     .slice(0, PREFIXES_MAX)
   if (matches.length === 0) return []
-  const neighbours = matches.map(({ key, start }) => new Neighbours(key, start))
+  const neighbours = matches.map((match) =>
+    idStartsOf(match.key, match).map((start) => new Neighbours(match.key, start)),
+  )
+  const all = neighbours.flat()
   await source.list([''], ({ key }) => {
-    for (const each of neighbours) each.add(key)
+    for (const each of all) each.add(key)
   })
   const answers = await source.ask(matches.map(({ key }) => ({ kind: 'fetch', key })))
   const found = matches.map((match, at) => {
     const known = recognizeKey(match.key) ?? knownByValue(match.key, answers[at]?.value)
     const name = nameOf(match.key, match)
     const isEvident = known ? /session$/i.test(known.use) : SESSION_NAME.test(name)
-    return { ...match, name, known, isEvident, entry: neighbours[at]?.entry ?? null }
+    return { ...match, name, known, isEvident, entry: bestEntryOf(neighbours[at] ?? []) }
   })
   return found.map(({ key, name, known, entry, isEvident, cookie: own }) => {
     const ofCookie = found.filter((each) => each.cookie === own)
@@ -69,6 +73,18 @@ export async function findSessions(source: Peer, cookie: Cookie): Promise<FoundS
     const role = isSession ? 'session' : isCompanion ? 'companion' : 'unknown'
     return { key, name, cookieName: own.name, role, entry, ...(known && { known }) }
   })
+}
+
+/** A cookie can hold the whole key. The words at its start are then a prefix, unless an ID spells them by chance. */
+function idStartsOf(key: string, { start, end }: IdMatch): number[] {
+  const words = LEADING_WORDS.exec(key.slice(start, end))?.[0]
+  return words ? [start + words.length, start] : [start]
+}
+
+/** @param candidates The longer prefix first. A second key shows that the prefix is no part of the ID. */
+function bestEntryOf(candidates: readonly Neighbours[]): DerivedEntry | null {
+  const entries = candidates.flatMap(({ entry }) => entry ?? [])
+  return entries.find(({ count }) => count > 1) ?? entries.at(-1) ?? null
 }
 
 /** The likeliest session first. */

@@ -102,7 +102,7 @@ export function recommend(
     row.known
       ? row.known.use === 'session'
       : declared.includes(row) || fateOf(row, provenLists) === 'keep'
-  const knowsSessions = survey.prefixes.some(isSessions) || namesSessions(chosen)
+  const knowsSessions = survey.prefixes.some(isSessions) || namesSessions(survey, chosen)
   const rows = judge(survey.prefixes, lists, verdicts, presumption, knowsSessions)
 
   const copiesAny = rows.some(({ fate }) => fate === 'copy')
@@ -134,11 +134,16 @@ export function recommend(
   return { ...recommendation, warnings }
 }
 
-/** Any entry counts, unless we know that it selects something else, such as rate limits. */
-function namesSessions({ keep = [], keepId = [] }: ChosenLists): boolean {
-  const mayBeSessions = (prefix: string): boolean =>
-    (recognizePrefix(prefix)?.use ?? 'session') === 'session'
-  return keepId.length > 0 || prefixesOf(keep).some(mayBeSessions)
+/** An entry that matches no key may be mistyped, unless it is the well-known prefix of sessions. */
+function namesSessions(
+  { prefixes }: MemcachedSurvey,
+  { keep = [], keepId = [] }: ChosenLists,
+): boolean {
+  const named = { evict: [ALL_KEYS], keep, keepId }
+  return (
+    prefixes.some((row) => !row.known && fateOf(row, named) === 'keep') ||
+    prefixesOf(keep).some((prefix) => recognizePrefix(prefix)?.use === 'session')
+  )
 }
 
 /**

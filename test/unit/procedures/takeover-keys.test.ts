@@ -1,5 +1,6 @@
 /** The takeover's conversation about the keys of memcached. */
 import { expect, test } from 'vitest'
+import type { ProcedureRun } from '../../../src/procedures/run.ts'
 import { chooseKeys } from '../../../src/procedures/takeover-keys.ts'
 import { modeFlagsOf } from '../../../src/transfer/memcached/recommendation.ts'
 import { digestsUnder } from '../../support/session-samples.ts'
@@ -9,7 +10,8 @@ const PHP = 'memc.sess.key.8kq2v0d7m1c5r9t3b6n4h0j2la'
 
 /** @param typed The operator's answers. An empty answer, or none, accepts the default. */
 async function converse(keys: string[], typed: string[] = [], request = {}) {
-  const [screen, questions]: string[][] = [[], []]
+  const screen: string[] = []
+  const questions: string[] = []
   const say = (line: string) => screen.push(line)
   const operator = {
     say,
@@ -27,7 +29,7 @@ async function converse(keys: string[], typed: string[] = [], request = {}) {
     },
   }
   const { recommendation } = await chooseKeys(
-    { io: SURVEY_IO, operator },
+    { io: SURVEY_IO, operator } as unknown as ProcedureRun,
     {
       memcached: memcachedWith(keys),
       chosen: {},
@@ -39,7 +41,7 @@ async function converse(keys: string[], typed: string[] = [], request = {}) {
   return {
     flags: modeFlagsOf(recommendation).join(' '),
     screen: screen.join('\n'),
-    questions: questions.map((text) => text.split('\n').at(-1)),
+    questions: questions.map((text) => text.split('\n').at(-1) ?? ''),
   }
 }
 
@@ -125,7 +127,7 @@ test('a script copies possible sessions, and learns the flag that treats them as
 
 test('the cookies of two programs keep the sessions of both', async () => {
   const [first, second] = [digestsUnder('', 8, 5), digestsUnder('b:', 16, 5)]
-  const { flags } = await converse([...first, ...second], [first[0], '', second[0].slice(2)])
+  const { flags } = await converse([...first, ...second], [`${first[0]}`, '', `${second[0]}`])
   expect(flags).toContain('--keep-id {hex:16} b:{hex:32} --cache-mode --volatile-cache')
 })
 
@@ -147,7 +149,7 @@ test("a visitor's ID among several cookies keeps nothing by default", async () =
 })
 
 test("short IDs are listed as another program's possible sessions, and are never shown", async () => {
-  const [id, ...others] = digestsUnder('', 8, 20)
+  const [id = '', ...others] = digestsUnder('', 8, 20)
   const parts = Array.from({ length: 30 }, (_, at) => `user:${id}:f${at}`)
   const { screen } = await converse([PHP, id, ...others, ...parts])
   expect(screen).toMatch(/another program's sessions among 20 keys .*--cookie/)
@@ -169,4 +171,12 @@ test("sessions that are named after a user's number persist, and the screen says
   const { flags, screen } = await converse([PHP, ...keys])
   expect(flags).toContain('--persist-sessions')
   expect(screen).toMatch(/saves 200 keys .* too/)
+})
+
+test("by default, an entry that would keep only the operator's own session is not chosen", async () => {
+  const ids = digestsUnder('', 16, 30)
+  const keys = ids.flatMap((id, at) => [`user:${at}:tok:${id}`, `user:${at}:profile`])
+  const { flags, screen } = await converse([PHP, ...keys], [], { cookie: ids[2] })
+  expect(screen).toContain('misses 29 similar keys')
+  expect([flags.includes('--keep-id'), flags.includes('--persist-sessions')]).toEqual([false, true])
 })

@@ -9,7 +9,7 @@ import {
   describeNotFound,
   describeSurvival,
 } from '../../../../src/transfer/cookie/report.ts'
-import { findSessions } from '../../../../src/transfer/cookie/search.ts'
+import { type FoundSession, findSessions } from '../../../../src/transfer/cookie/search.ts'
 import { memcachedWith } from '../../../support/survey.ts'
 
 const digest = (name: string, text: string) => createHash(name).update(text).digest('hex')
@@ -23,6 +23,9 @@ const many = <T>(count: number, make: (at: number) => T) =>
   Array.from({ length: count }, (_, at) => make(at))
 const find = (cookie: string, keys: string[], values = {}) =>
   findSessions(memcachedWith(keys, { values }), new Cookie(cookie))
+
+const findOne = async (cookie: string, keys: string[]) =>
+  (await find(cookie, keys))[0] as FoundSession
 
 const PAGES = [
   'page:1',
@@ -81,8 +84,8 @@ test.each<
   const keys = many(20, (at) => keyOf(idOf(at)))
   const sessions = await find(cookieOf(idOf(0)), [...PAGES, ...keys])
   expect(sessions).toMatchObject([{ key: keys[0], entry: { count: 20, isShared: false } }])
-  const [session] = sessions
-  expect(session.entry.form ?? session.entry.prefix).toBe(entry)
+  const session = sessions[0] as FoundSession
+  expect(session.entry?.form ?? session.entry?.prefix).toBe(entry)
   const printed = [
     describeSurvival(session, VOLATILE),
     describeEntry(session),
@@ -93,7 +96,7 @@ test.each<
   expect(session.name).not.toMatch(/[0-9a-f]{12}/)
 })
 
-test.each([
+test.each<(id: string) => string>([
   (id) => `  ${id}\r\n`,
   (id) => `sid="${id}"`,
   (id) => `'sid=${id}'`,
@@ -119,7 +122,7 @@ test('one session does not narrow the alphabet', async () => {
     ['Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSd', '{base64url:32}'],
     [base32(1), '{alnum:26}'],
     ['Zk3pv9XqA2Mc7Lz8B4n,6r0Wy5uE1aSd', '{php64:32}'],
-  ])
+  ] as const)
     expect(await find(encodeURIComponent(id), [id])).toMatchObject([{ entry: { form } }])
 })
 
@@ -129,7 +132,7 @@ test("a session's lock is not proposed", async () => {
 })
 
 test('says that readable keys have the form too', async () => {
-  const [session] = await find(base64url(1), [base64url(1), 'product_recommendations_id_10000'])
+  const session = await findOne(base64url(1), [base64url(1), 'product_recommendations_id_10000'])
   expect(describeEntry(session)).toEqual([expect.stringContaining('do not look like sessions')])
 })
 
@@ -137,19 +140,21 @@ test.each([
   ['begins with its ID', `${hex(1)}:data`],
   ["begins with its user's ID", `${uuid('alice')}:${hex(1)}`],
 ])('no entry is proposed for a key that %s', async (_, key) => {
-  const [session] = await find(hex(1), [key, ...PAGES])
+  const session = await findOne(hex(1), [key, ...PAGES])
   expect(describeEntry(session)).toEqual([expect.stringContaining('a prefix of their own')])
   expect(commandsToKeep(session, VOLATILE)).toEqual([])
   expect(session.name).not.toContain(uuid('alice').slice(-12))
 })
 
 test('an entry with a number that may be that of a user says so', async () => {
-  const [session] = await find(hex(1), [`42:${hex(1)}`, `43:${hex(2)}`])
-  expect(describeEntry(session).at(-1)).toContain("misses other users' sessions")
+  const session = await findOne(hex(1), [`42:${hex(1)}`, `43:${hex(2)}`])
+  expect(describeEntry(session).at(-1)).toContain('misses 1 similar key')
+  const alone = await findOne(hex(1), [`42:${hex(1)}`])
+  expect(describeEntry(alone).at(-1)).toContain("misses other users' sessions")
 })
 
 test('a recognized session gets the commands for its program', async () => {
-  const [session] = await find(base32(1), [`memc.sess.key.${base32(1)}`])
+  const session = await findOne(base32(1), [`memc.sess.key.${base32(1)}`])
   expect(commandsToKeep(session, { ...VOLATILE, isCacheMode: false })).toEqual([
     'raftcached config except --add memc.sess.key.lock.',
     'raftcached config keep --add memc.sess.key.',
@@ -158,7 +163,7 @@ test('a recognized session gets the commands for its program', async () => {
 })
 
 test('the commands remove an exception that hides a kept session', async () => {
-  const [session] = await find(hex(1), [`app:${hex(1)}`])
+  const session = await findOne(hex(1), [`app:${hex(1)}`])
   const lists = { evict: ['all'], keep: ['a'], except: ['app:', 'other:'] }
   expect(new EvictionRule(lists).allowsKey(session.key)).toBe(true)
   expect(commandsToKeep(session, { ...VOLATILE, lists })).toEqual([
@@ -173,7 +178,7 @@ test.each([
   [{ isVolatile: false, persistsSessions: true }, 'a restart, a flush or an eviction removes it'],
   [{ lists: { evict: [], keep: [] }, isCacheMode: false }, 'cache mode is off'],
 ])('with %j, says: %s', async (modes, text) => {
-  const [session] = await find(hex(1, 16), [hex(1, 16)])
+  const session = await findOne(hex(1, 16), [hex(1, 16)])
   expect(describeSurvival(session, { ...VOLATILE, ...modes })).toContain(text)
 })
 
@@ -189,12 +194,12 @@ test('IDs whose alphabet or length varies get their prefix, or a warning', async
       .toString(36)
       .slice(0, 23 + (at % 3)),
   )
-  const [prefixed] = await find(
-    ids[0],
+  const prefixed = await findOne(
+    ids[0] as string,
     ids.map((id) => `u:${id}`),
   )
   expect(prefixed.entry).toMatchObject({ prefix: 'u:', count: 60, missedCount: 0 })
-  const [bare] = await find(ids[0], ids)
+  const bare = await findOne(ids[0] as string, ids)
   expect(describeEntry(bare).join()).toContain('misses 40 similar keys')
 })
 
@@ -210,3 +215,12 @@ test('the attributes of Set-Cookie find no key', async () => {
   const header = `Set-Cookie: sid=${hex(1)}; Domain=mycompanyintranet.com`
   expect(await find(header, ['page:mycompanyintranet:1'])).toEqual([])
 })
+
+test.each(['app_', 'app:'])(
+  'a cookie that holds the whole key leaves %s in the entry',
+  async (prefix) => {
+    const keys = many(20, (at) => prefix + base32(at))
+    const { entry } = await findOne(`SID=${keys[0]}`, keys)
+    expect(entry?.form).toBe(`${prefix}{base32:26}`)
+  },
+)

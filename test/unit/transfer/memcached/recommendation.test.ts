@@ -93,9 +93,9 @@ test.each([
   expect((await adviceFor([RAILS, 'menu', ...keys])).persistsSessions).toBe(expected)
 })
 
-test('rate limits are no sessions, whether recognized or named', async () => {
+test('neither rate limits nor a mistyped prefix count as known sessions', async () => {
   const found = await surveyOf(['rlflx:10.0.0.1', LARAVEL])
-  for (const chosen of [{}, { keep: ['rlflx:'] }])
+  for (const chosen of [{}, { keep: ['rlflx:'] }, { keep: ['rlflx:', 'sesion:'] }])
     expect(recommend(found, chosen)).toMatchObject({
       persistsSessions: true,
       hasFoundSessions: false,
@@ -163,7 +163,7 @@ test('the lock of a CodeIgniter session is neither kept nor copied', async () =>
 
 test('chosen lists decide on possible sessions', async () => {
   const found = await surveyOf([`a${HEX}`, `b${HEX}`], { configured: ['a', 'b'] })
-  const fates = (chosen: ChosenLists, presumption?: Presumption) =>
+  const fates = (chosen: ChosenLists, presumption: Presumption = 'byEvidence') =>
     recommend(found, chosen, { presumption }).rows.map(({ fate }) => fate)
   expect(fates({ keep: ['a'] })).toEqual(['keep', 'cache'])
   expect(fates({ keep: ['a'] }, 'unsure')).toEqual(['keep', 'copy'])

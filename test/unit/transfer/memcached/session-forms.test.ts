@@ -56,7 +56,7 @@ test.each<[string, (value: Buffer) => Buffer]>([
 })
 
 test('a value that only begins like a compressed value is no session', async () => {
-  const [key] = digestsUnder('', 16, 1)
+  const [key = ''] = digestsUnder('', 16, 1)
   expect((await adviceFor({ [key]: '\x78\x9c\xff\xff broken' })).forms).toEqual([])
 })
 
