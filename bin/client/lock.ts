@@ -10,7 +10,7 @@ import { io } from '../lib/io.ts'
 import { HAS_TERMINAL, terminateIfHungUp } from '../lib/signals.ts'
 import { ignoringHangup, isHangupIgnored } from './job/hangup.ts'
 import { Job } from './job/job.ts'
-import { SignalRelay } from './job/relay.ts'
+import { SignalPropagator } from './job/signal-propagator.ts'
 import { EXIT } from './outcome.ts'
 
 export interface LockFlags {
@@ -38,7 +38,7 @@ export const LOCK_HELP = `
 Waits for the lock, runs the command with the fencing token in $RAFTCACHED_LOCK_TOKEN, and
 releases the lock. The exit status is the command's, or 1 if --wait ran out.
 
-Signals are relayed. If the command is stopped by a signal, all processes that it started end
+Signals are passed on. If the command is stopped by a signal, all processes that it started end
 before the lock is released. If the lock is lost, they get SIGTERM, then SIGKILL after a tenth
 of --expires, and the exit status is 4. A normal exit kills nothing. If only this program is
 killed with SIGKILL, the command keeps running without the lock.
@@ -79,20 +79,21 @@ async function runUnder(
   ignoresHangup: boolean,
 ): Promise<number> {
   const [program] = command
-  const relay = new SignalRelay(ignoresHangup)
+  const signals = new SignalPropagator(ignoresHangup)
   let ending: Promise<void> | undefined
   const handleLoss = () => {
     warn(`${(lock.signal.reason as Error).message}; stopping ${program}`)
-    if (relay.job) ending = endJob(relay.job, graceMs, lock)
+    if (signals.job) ending = endJob(signals.job, graceMs, lock)
   }
   lock.signal.addEventListener('abort', handleLoss)
   try {
     const variables = { RAFTCACHED_LOCK_TOKEN: String(lock.token) }
     const job = new Job(ignoresHangup ? ignoringHangup(command) : command, variables)
-    relay.job = job
+    signals.job = job
     const { code, signal } = await job.exited
-    if (!signal && !relay.wasStopped && job.pids().length > 0) await sleep(io.timers, SIGNAL_LAG_MS)
-    if (!ending && (relay.wasStopped || signal)) await endJob(job, LEFTOVER_GRACE_MS, lock)
+    if (!signal && !signals.wasStopped && job.pids().length > 0)
+      await sleep(io.timers, SIGNAL_LAG_MS)
+    if (!ending && (signals.wasStopped || signal)) await endJob(job, LEFTOVER_GRACE_MS, lock)
     await ending
     return signal ? SIGNALED + constants.signals[signal] : (code ?? EXIT.unknown)
   } catch (error) {
@@ -101,7 +102,7 @@ async function runUnder(
     return code === 'ENOENT' ? NOT_FOUND : NOT_EXECUTABLE
   } finally {
     lock.signal.removeEventListener('abort', handleLoss)
-    relay.close()
+    signals.close()
   }
 }
 

@@ -22,7 +22,7 @@ import { addServiceOptions } from '../lib/service-manager.ts'
 export function register(program: Command): void {
   addServiceOptions(program.command('addlb'), 'addlb')
     .description(
-      'run a load balancer in the foreground; it provides discovery, and with --proxy relays requests',
+      'run a load balancer in the foreground; it provides discovery, and with --proxy serves requests',
     )
     .addHelpText('after', '\nExample:\n  raftcached addlb --cip 0.0.0.0 --sip 0.0.0.0')
     .action((flags: FlagsOf<'addlb'>) =>

@@ -1,7 +1,7 @@
 /** How administrative requests reach a cluster. */
 import type { ProcessKind } from '../client/balancer-client.ts'
 import { type Login, withLogin } from '../client/login.ts'
-import { withRelay } from '../client/relay.ts'
+import { withTunnels } from '../client/tunnels.ts'
 import type { Address, ClientTls, Io } from '../io/io.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 
@@ -13,7 +13,7 @@ export interface ClusterAccess {
   readonly io: Io
   /** The Io to reach servers with; it logs in. */
   readonly servers: Io
-  /** The login of `servers`, which a relayed connection has to repeat. */
+  /** The login of `servers`, which a tunneled connection has to repeat. */
   readonly login?: Login | null
   /** Whether `servers` has the cluster key, and reaches peer addresses. */
   readonly hasKey?: boolean
@@ -26,7 +26,7 @@ export function ioForMembers(
 ): Io {
   if (!status.hasToken || hasKey || !via) return servers
   const own = status.members.find(({ id }) => id === status.server)
-  const { network } = withLogin(withRelay(servers, via), login)
+  const { network } = withLogin(withTunnels(servers, via), login)
   const connect: Io['network']['connect'] = (remote, handler) =>
     remote.host === own?.sip && remote.port === own.sport
       ? servers.network.connect(via, handler)

@@ -1,7 +1,7 @@
 /** Adds machines to a token cluster and takes them out, as far as that needs no service manager. */
 
 import { withLogin } from '../client/login.ts'
-import { withClusterKey } from '../client/relay.ts'
+import { withClusterKey } from '../client/tunnels.ts'
 import { type Io, type SharedKey, sleep } from '../io/io.ts'
 import { DEFAULT_RULES } from '../options/defaults.ts'
 import { DIRECTORY_HINT } from '../options/service-paths.ts'

@@ -30,7 +30,7 @@ export type QueryFailure = Omit<HealthCondition, 'code'> & {
     | 'loginRequired'
     | 'connectionsFull'
     | 'statsUnavailable'
-  /** The server has refused a relayed login, because it requires none. */
+  /** The server has refused a login through a tunnel, because it requires none. */
   readonly hasNoUsers?: true
 }
 

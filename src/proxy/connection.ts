@@ -32,9 +32,9 @@ import { Slot } from '../server/memcached/slots.ts'
 import { isUnanswered, type NoreplyWrite } from '../server/service/noreply-writes.ts'
 import { errorOfLine, packetRead, packetWrite } from './binary-operations.ts'
 import { Operation } from './operation.ts'
+import { Passthrough } from './passthrough.ts'
 import { Pipeline, type PipelineOwner } from './pipeline.ts'
 import type { Pool } from './pool.ts'
-import { Relay } from './relay.ts'
 import {
   classicWrite,
   gatParts,
@@ -52,7 +52,7 @@ import type { Upstream } from './upstream.ts'
 const LIMITS = { itemSizeMax: ITEM_SIZE_BOUNDS.max }
 /** Unread replies beyond this are dropped, and read again later. */
 const UNREAD_BYTES_MAX = 8 * MIB
-const RELAYS_MAX = 1_000
+const PASSTHROUGHS_MAX = 1_000
 /** Enough of a reply to hold the reason for a denial. */
 const AUDITED_BYTES_MAX = 1_024
 
@@ -76,7 +76,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   #retrieval: Retrieval | null = null
   /** Starts a request that has to wait until all earlier replies are written. */
   #held: (() => void) | null = null
-  #relay: Relay | null = null
+  #passthrough: Passthrough | null = null
   /** A read that waits for another client's `noreply` write. */
   #delayed: Request | null = null
   /** This client's writes of that kind. */
@@ -121,7 +121,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   }
 
   readonly #onRevoked = (): void => {
-    const isUnused = this.#pipeline?.isIdle && !this.#held && !this.#relay
+    const isUnused = this.#pipeline?.isIdle && !this.#held && !this.#passthrough
     if (isUnused && this.#pool?.login === null && !this.#pool.isVerified) {
       // It connected before any server had answered, and may be about to log in.
       this.#pool = this.#pipeline = null
@@ -162,7 +162,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
 
   onDrain(): void {
     this.countMemory()
-    this.#resumeRelay()
+    this.#resumePassthrough()
     this.#pipeline?.advance()
     this.takeRequests()
   }
@@ -171,7 +171,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
   protected close(): void {
     this.replies.isClosed = true
     this.#cancelWait?.()
-    this.#endRelay()
+    this.#endPassthrough()
     if (this.#pipeline) this.#pipeline.isAbandoned = true
     this.#pipeline?.advance()
     this.#finishIfDone()
@@ -211,7 +211,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
 
   override check(nowMs: number, idleMaxMs: number): void {
     super.check(nowMs, idleMaxMs)
-    this.#resumeRelay()
+    this.#resumePassthrough()
   }
 
   override drain(): Promise<void> {
@@ -223,7 +223,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
 
   #hasRoom(): boolean {
     if (this.isSuspended) return false
-    return !this.isLoginPending && !this.#relay && this.budget.hasRoomForRequest()
+    return !this.isLoginPending && !this.#passthrough && this.budget.hasRoomForRequest()
   }
 
   protected takeRequests(nowMs = this.clock.monotonicMs()): void {
@@ -329,7 +329,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
         return replies.add('OK\r\n')
       case 'confirmReads':
         return replies.add(`${SERVER_CONFIRMS}\r\n`)
-      case 'relay':
+      case 'tunnel':
         return replies.add('SERVER_ERROR this is a proxy: run the command on a member\r\n')
       case 'term':
         return replies.add(`${NOT_A_VOTER}\r\n`)
@@ -342,7 +342,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
         if (!isPacket && this.#isLineTooLong()) return
         const line = isPacket ? `stats ${request.words.join(' ')}` : this.#text.line
         // A packet's key may hold line feeds, which would end the line.
-        this.#held = () => this.#startRelay(request, line.replaceAll('\n', '?'))
+        this.#held = () => this.#startPassthrough(request, line.replaceAll('\n', '?'))
       }
     }
   }
@@ -443,7 +443,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     if (bytes > LITTLE_BYTES) this.countMemory()
   }
 
-  // ---------------------------------------------------------------- logins and relays
+  // ---------------------------------------------------------------- logins and passthroughs
 
   #logIn(login: LoginRequest): void {
     // A text login cannot express a user with a space, and no account has one.
@@ -466,7 +466,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     })
   }
 
-  #startRelay(request: Request, line: string): void {
+  #startPassthrough(request: Request, line: string): void {
     const { replies } = this
     const { metrics, requestTimeoutMs, io } = this.#upstream
     const wasBehindFailure = this.#arrivals.failedMs > this.#arrivedMs
@@ -476,7 +476,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     // The binary protocol cannot carry this listing, which has no bound.
     if (packet && 'cachedump'.startsWith(line.split(' ')[1] || '-'))
       return replies.add(encoder.stats({ packet }, 'END\r\n'))
-    if (metrics.relayCount >= RELAYS_MAX) {
+    if (metrics.passthroughCount >= PASSTHROUGHS_MAX) {
       return replies.add(failureOf(request, 'too many requests have a connection of their own'))
     }
     const slot = replies.push(new Slot(0))
@@ -485,8 +485,8 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     let audit = this.#audit(request)
     // The audit trail needs the reply even if the client does not.
     const noreply = 'noreply' in request && request.noreply
-    metrics.relayCount++
-    this.#relay = new Relay(this.#pool as Pool, {
+    metrics.passthroughCount++
+    this.#passthrough = new Passthrough(this.#pool as Pool, {
       line: noreply ? line.replace(/( +noreply)+ *$/, '') : line,
       timeoutMs: requestTimeoutMs - waitedMs,
       isRepeatable: request.kind === 'stats' || request.kind === 'cluster',
@@ -495,13 +495,13 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
         audit = null
         if (packet) text += chunk.toString('latin1')
         else if (!noreply) replies.writePart([chunk])
-        return this.#mayRelay()
+        return this.#mayPassThrough()
       },
-      onEnd: (failure, isAnyRelayed) => {
-        this.#endRelay()
+      onEnd: (failure, hasReplyBegun) => {
+        this.#endPassthrough()
         if (failure !== null) this.onTimeout()
         // The client could mistake an error line for a part of the reply.
-        if (failure !== null && isAnyRelayed && !packet) return this.destroy()
+        if (failure !== null && hasReplyBegun && !packet) return this.destroy()
         if (failure !== null) return replies.fill(slot, failureOf(request, failure))
         const error = errorOfLine(text.trimEnd())
         const isDenied = error?.code === 'denied'
@@ -511,22 +511,22 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
     })
   }
 
-  #mayRelay(): boolean {
+  #mayPassThrough(): boolean {
     return this.replies.hasRoom() && this.budget.hasRoomForReply(0)
   }
 
-  #resumeRelay(): void {
-    if (this.#relay && this.#mayRelay()) this.#relay.resume()
+  #resumePassthrough(): void {
+    if (this.#passthrough && this.#mayPassThrough()) this.#passthrough.resume()
   }
 
-  #endRelay(): void {
-    if (this.#relay) this.#upstream.metrics.relayCount--
-    this.#relay?.cancel()
-    this.#relay = null
+  #endPassthrough(): void {
+    if (this.#passthrough) this.#upstream.metrics.passthroughCount--
+    this.#passthrough?.cancel()
+    this.#passthrough = null
   }
 }
 
-/** The reply to a relayed request that got none, in the format that the client expects. */
+/** The reply to a passthrough request that got none, in the format that the client expects. */
 function failureOf(request: Request, message: string): string {
   if (request.kind === 'stats')
     return encoderOf(request).failure(request, { code: 'notRead', message })

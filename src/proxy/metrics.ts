@@ -15,7 +15,7 @@ export class ProxyMetrics {
   failedCount = 0
   unknownCount = 0
   /** Requests that have a connection of their own now. */
-  relayCount = 0
+  passthroughCount = 0
 
   /** @param line The reply. */
   settled(isWrite: boolean, line: string, elapsedMs: number): void {

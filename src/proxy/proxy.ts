@@ -57,7 +57,7 @@ export class ProxyServer {
 
   /** The number of connections to servers. */
   get upstreamCount(): number {
-    return this.#upstream.linkCount + this.metrics.relayCount
+    return this.#upstream.linkCount + this.metrics.passthroughCount
   }
 
   /** null if it is ready for clients. */

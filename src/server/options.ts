@@ -36,7 +36,7 @@ export interface ServerOptions {
   readonly zone?: string
   /** Load balancers; the first one bootstraps the cluster. */
   readonly balancers: readonly Address[]
-  /** If present, the members find each other, and relay administrative commands. It needs `keys`. */
+  /** If present, the members find each other, and tunnel administrative commands. It needs `keys`. */
   readonly token?: Pick<Token, 'cluster' | 'members'> | undefined
   /** Reads the token again, in which an operator may have saved new addresses. */
   readonly readToken?: (() => Promise<Pick<Token, 'members'>>) | undefined

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { ioForMembers } from '../../src/admin/cluster.ts'
 import { ask } from '../../src/client/balancer-client.ts'
 import { withLogin } from '../../src/client/login.ts'
-import { withRelay } from '../../src/client/relay.ts'
+import { withTunnels } from '../../src/client/tunnels.ts'
 import type { ServerProcess } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { io } from '../support/processes.ts'
@@ -44,24 +44,24 @@ async function expectFailedStart(server: ServerProcess, error: string): Promise<
   expect(cluster.log).not.toContain('listening on')
 }
 
-test('a server grows to three machines, which relay commands, and shrinks to another one', async () => {
+test('a server grows to three machines, which tunnel commands, and shrinks to another one', async () => {
   const [second, third] = [await cluster.addServer(), await cluster.addServer()]
   await cluster.startAlone()
   await clientAt(first, 'set', 'session', 'kept')
   const token = await cluster.grow()
   expect(token).toMatch(/^raftcached1_\S+\n$/)
 
-  // The relay needs a login at both members, keeps the role, and leads only to members.
+  // A tunnel needs a login at both members, keeps the role, and leads only to members.
   const via = local(second.cport)
   const access = { asked: [via], whom: 'server', io: shop, servers: shop, login } as const
-  const relayed = ioForMembers(access, await cluster.statusAt(second))
+  const tunneled = ioForMembers(access, await cluster.statusAt(second))
   const replyOf = (by: typeof io, request: string, to = local(first.sport)) =>
     ask(by, to, `${request}\r\nget-servers`, 'server', 5_000).then(String, String)
-  expect(await replyOf(relayed, 'version')).toContain('VERSION')
-  expect(await replyOf(relayed, 'cache-mode on')).toContain('denied')
-  expect(await replyOf(withRelay(io, via), 'get session')).toContain('unauthenticated')
-  expect(await replyOf(withLogin(withRelay(shop, via), null), 'get session')).toContain('login')
-  expect(await replyOf(relayed, 'version', local(first.cport))).toContain('not a member')
+  expect(await replyOf(tunneled, 'version')).toContain('VERSION')
+  expect(await replyOf(tunneled, 'cache-mode on')).toContain('denied')
+  expect(await replyOf(withTunnels(io, via), 'get session')).toContain('unauthenticated')
+  expect(await replyOf(withLogin(withTunnels(shop, via), null), 'get session')).toContain('login')
+  expect(await replyOf(tunneled, 'version', local(first.cport))).toContain('not a member')
   await cluster.runAt(second, 'config', 'keep', '--add', 'session')
 
   let ownLog = ''

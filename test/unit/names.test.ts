@@ -30,3 +30,10 @@ test('no literal is spread to keep its members on one line', () => {
   const wrong = sources.filter(({ text }) => /^\s*\.\.\.(\{.*\}|\[[^\]]*\]),$/m.test(text))
   expect(wrong.map(({ file }) => file)).toEqual([])
 })
+
+test('only server/relay has files and exports that are named after the relay', () => {
+  const names = sources
+    .filter(({ file }) => !file.startsWith('src/server/relay/'))
+    .flatMap(({ file, text }) => [file, ...(text.match(EXPORT) ?? [])])
+  expect(names.filter((name) => /relay/i.test(name))).toEqual([])
+})

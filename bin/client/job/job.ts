@@ -2,7 +2,7 @@
  * A job is a command and all processes that it starts.
  *
  * The command stays in this program's process group. It therefore keeps the terminal, and a signal
- * to the group reaches it even if this program cannot relay that signal.
+ * to the group reaches it even if this program cannot propagate that signal.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { sleep } from '../../../src/io/io.ts'

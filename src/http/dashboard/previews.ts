@@ -81,7 +81,7 @@ function removing(id: string, observation: Observation): Effects {
   if (typeof membership === 'string') return membership
   const { self, leader, others } = membership
   const { hasToken, server } = observation.status
-  // This server relays the request, so it could not see its own removal through.
+  // The request is tunneled through this server, so it could not see its own removal through.
   if (hasToken && (id === server || !others.some(({ voter }) => voter)))
     return 'Run raftcached leave on that machine instead.'
   if (self.voter && overviewOf(observation).isSingle) {

@@ -22,9 +22,9 @@ export const NO_USERS =
 export const TUNNEL = {
   /** The client protocol follows, with all permissions. */
   admin: 'A',
-  /** The same for a client that a member relays. It has to log in, if the receiver has users. */
+  /** The same for a client of the sender. The client has to log in, if the receiver has users. */
   anonymous: 'P',
-  /** The same, if the relaying member has users. A receiver without users would drop the client's role. */
+  /** The same, if the sender has users. A receiver without users would drop the client's role. */
   loggedIn: 'L',
   /** A `JoinCheck` follows, and is answered by `MemberFacts`, each as a line of JSON. */
   check: 'C',
@@ -34,8 +34,10 @@ export const TUNNEL = {
   state: 'S',
 } as const
 
-/** A member's reply to `relay`, after which the connection leads to the other member. */
-export const RELAYED = 'RELAYED'
+/** Asks a member for a tunnel to another member. Despite its released name, it does not use server/relay. */
+export const TUNNEL_COMMAND = 'relay'
+/** The reply to `TUNNEL_COMMAND`, after which the connection leads to the other member. */
+export const TUNNEL_OPENED = 'RELAYED'
 
 /** A member answers the first datagram with the second, and sends that to the address of a `JoinCheck`. */
 export const PEER_PING = 'raftcached ping'

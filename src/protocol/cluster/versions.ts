@@ -100,7 +100,7 @@ export const SINCE = {
   quorumLost: 15,
   /** Followers hold read leases (grants.ts). */
   followerLeases: 16,
-  /** Tunnels that carry the requests of a starting member (relay.ts). */
+  /** Tunnels that carry the requests of a starting member (server/relay). */
   relay: 17,
   /** A follower that catches up sends `processed`. */
   catchUpReports: 17,

@@ -9,6 +9,7 @@
 
 import { MIB } from '../bytes.ts'
 import { SETTINGS, type SettingName } from '../cluster/settings.ts'
+import { TUNNEL_COMMAND } from '../cluster/tunnel.ts'
 import {
   canonicalLine,
   fitsCommand,
@@ -115,7 +116,7 @@ export type Request =
   | { readonly kind: 'confirmReads'; readonly confirmer: Confirmer }
   | { readonly kind: 'term' }
   /** Leads the connection to the member with this peer address. */
-  | { readonly kind: 'relay'; readonly address: string }
+  | { readonly kind: 'tunnel'; readonly address: string }
   /** From here to `backup`: cluster commands, which extend memcached's protocol. */
   | { readonly kind: 'cluster'; readonly question: 'get-servers' | 'status' }
   | {
@@ -213,8 +214,8 @@ export function parseLine(words: readonly string[]): Request | null {
       return answer('MN')
     case 'term':
       return { kind: 'term' }
-    case 'relay':
-      return { kind: 'relay', address: words[1] ?? '' }
+    case TUNNEL_COMMAND:
+      return { kind: 'tunnel', address: words[1] ?? '' }
     case ACCEPT_PROVISIONAL:
       return { kind: 'acceptProvisional', scope: words[1] === 'all' ? 'all' : 'fills' }
     case 'confirm-reads': {

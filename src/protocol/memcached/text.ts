@@ -124,7 +124,7 @@ export class RequestDecoder {
   isInLine = false
   /** The length of the last request's line. Any string sliced from it keeps all of it in memory. */
   lineBytes = 0
-  /** The last line that took no fast path, for a proxy to relay. Empty if it was a long one. */
+  /** The last line that took no fast path, for a proxy to pass through. Empty if it was a long one. */
   line = ''
 
   constructor(limits = DEFAULT_LIMITS) {

@@ -2,6 +2,7 @@
 
 import { MIB } from '../../protocol/bytes.ts'
 import { settingNamed } from '../../protocol/cluster/settings.ts'
+import { TUNNEL_COMMAND } from '../../protocol/cluster/tunnel.ts'
 import { parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen } from '../../protocol/commands/session-lines.ts'
 import { verbAt } from '../../protocol/commands/table.ts'
@@ -94,6 +95,8 @@ export function actionOf(request: Request, prefix = ''): string {
       return `${verbAt(request.command)} ${parseCommand(request.command).key}`
     case 'stats':
       return ['stats', ...request.words].join(' ')
+    case 'tunnel':
+      return TUNNEL_COMMAND
     default:
       return request.kind
   }

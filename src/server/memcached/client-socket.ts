@@ -27,7 +27,7 @@ const ONLY_REPLIES: readonly Request['kind'][] = [
   'stats',
   'backup',
   'follow',
-  'relay',
+  'tunnel',
 ]
 
 export type LoginRequest = Extract<Request, { readonly kind: 'auth' }>

@@ -59,9 +59,9 @@ import {
   valueReply,
 } from './read-commands.ts'
 import { ReadQueue } from './read-queue.ts'
-import { RelayedClient } from './relayed-client.ts'
 import { encoderOf, type Framing, setsReply } from './reply-encoders.ts'
 import { GetSlot, SetsSlot, WriteSlot } from './slots.ts'
+import { TunneledClient } from './tunneled-client.ts'
 import { WriteOrder } from './write-order.ts'
 
 /** The maximum number of plain sets, or of single-key gets, in a batch. */
@@ -81,7 +81,7 @@ const STATEFUL = new Set<Request['kind']>([
   'cluster',
   'confirmReads',
   'follow',
-  'relay',
+  'tunnel',
   'term',
 ])
 
@@ -114,7 +114,7 @@ export class Connection extends ClientSocket implements Context {
   /** The backup that is being sent. Meanwhile no request is accepted or answered. */
   #backup: BackupReply | null = null
   /** Set once the connection leads to another member. */
-  #relayed: RelayedClient | null = null
+  #tunneled: TunneledClient | null = null
   // Rarely used fields come last, for cache locality.
   readonly services: ClientServices
   /** Created by the first `follow`. */
@@ -140,7 +140,7 @@ export class Connection extends ClientSocket implements Context {
 
   onData(chunk: Buffer): void {
     if (this.isDraining) return
-    if (this.#relayed) return this.#relayed.write(chunk)
+    if (this.#tunneled) return this.#tunneled.write(chunk)
     this.countInput(chunk)
     this.activeMs = this.clock.monotonicMs()
     this.store.stats.bytesRead += chunk.length
@@ -164,7 +164,7 @@ export class Connection extends ClientSocket implements Context {
   }
 
   onEnd(): void {
-    if (this.#relayed) this.#relayed.end()
+    if (this.#tunneled) this.#tunneled.end()
     else if (this.#held || this.#backlog) this.#isEndDue = true
     else this.end()
   }
@@ -172,7 +172,7 @@ export class Connection extends ClientSocket implements Context {
   onDrain(): void {
     this.countMemory()
     this.#backup?.drained()
-    this.#relayed?.drained()
+    this.#tunneled?.drained()
     this.#resumeReads()
     this.takeRequests()
   }
@@ -180,7 +180,7 @@ export class Connection extends ClientSocket implements Context {
   protected close(): void {
     this.replies.isClosed = true
     this.#backup?.closed()
-    this.#relayed?.close()
+    this.#tunneled?.close()
     this.#watches?.close()
     if (this.writes.inFlightCount > 0) this.shared.closedWriters.add(this)
     this.release()
@@ -209,7 +209,7 @@ export class Connection extends ClientSocket implements Context {
   }
 
   protected override get isTransferring(): boolean {
-    return this.#backup !== null || this.#relayed !== null
+    return this.#backup !== null || this.#tunneled !== null
   }
 
   override check(nowMs: number, idleMaxMs: number): void {
@@ -230,7 +230,7 @@ export class Connection extends ClientSocket implements Context {
   // ---------------------------------------------------------------- accepting requests
 
   protected takeRequests(): void {
-    if (this.isDraining || this.#relayed) return
+    if (this.isDraining || this.#tunneled) return
     const { replies, budget, writes, deadlines } = this
     deadlines.inputMs = replies.isBuffering ? this.activeMs : this.clock.monotonicMs()
     writes.countAtInput = writes.count
@@ -414,7 +414,7 @@ export class Connection extends ClientSocket implements Context {
       case 'stats':
         return this.replies.first !== null || !this.budget.hasRoomForReply(STATS_BYTES)
       case 'backup':
-      case 'relay':
+      case 'tunnel':
       case 'shutdown':
         return this.replies.first !== null
       case 'confirmReads': // no earlier read may be executed under the new delegation
@@ -500,10 +500,10 @@ export class Connection extends ClientSocket implements Context {
         return this.#authenticate(request)
       case 'backup':
         return this.#sendBackup(request)
-      case 'relay':
+      case 'tunnel':
         this.decoder.close()
         replies.writeBuffered()
-        this.#relayed = new RelayedClient(
+        this.#tunneled = new TunneledClient(
           this.stream,
           this.timers,
           request.address,

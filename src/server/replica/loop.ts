@@ -287,7 +287,7 @@ export class ReplicaLoop {
   #keepDeadlines(): void {
     const { openRequests, attached, flush, onSettled } = this.#options
     openRequests.expire(this.#nowMs)
-    if (this.isSavingVote) this.#maybeRelayRequests(this.#nowMs)
+    if (this.isSavingVote) this.#maybeServeThroughLeader(this.#nowMs)
     attached.router?.send(this.#nowMs)
     flush?.()
     onSettled?.()
@@ -295,7 +295,7 @@ export class ReplicaLoop {
   }
 
   /** A follower whose stalled disk cannot record the new term serves its clients through the leader. */
-  #maybeRelayRequests(nowMs: number): void {
+  #maybeServeThroughLeader(nowMs: number): void {
     const { raft, localLog, batching, forwarder, forwardServer } = this.#options
     const { orphans, reads, leaderReads, lag, roleChanges } = this.#options
     if (raft.role !== 'follower' || !lag.isOverdue(nowMs)) return

@@ -21,7 +21,7 @@ import type { Delegation } from './delegation.ts'
 
 /** The maximum delay, and the time within which a client's next request counts as prompt. */
 const CLIENT_MS = 2
-/** The same for followers. It is longer because each one relays the requests of many clients. */
+/** The same for followers. It is longer because each one forwards the requests of many clients. */
 const FOLLOWER_MS = 4
 /**
  * The score at which a client is awaited. A prompt request adds one, and a late one halves it. The

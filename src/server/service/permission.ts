@@ -25,7 +25,7 @@ export function whyDenied(user: User, request: Request): string | null {
     case 'acceptProvisional':
     case 'confirmReads':
     case 'term':
-    case 'relay': // the other member checks the login again
+    case 'tunnel': // the other member checks the login again
       return null
     case 'get':
     case 'getLocal':
@@ -108,5 +108,5 @@ const ONE_LINE_REPLIES: readonly Request['kind'][] = [
   'acceptProvisional',
   'confirmReads',
   'term',
-  'relay',
+  'tunnel',
 ]

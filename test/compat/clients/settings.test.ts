@@ -16,34 +16,34 @@ import { longDescribe } from '../../support/long.ts'
 import { PYTHON } from '../../support/processes.ts'
 import { TestStandalone } from '../../support/standalone.ts'
 import { Program } from './program.ts'
-import { Relay } from './settings/relay.ts'
+import { Interceptor } from './settings/interceptor.ts'
 
 const GUIDE = 'docs/guides/connect-a-client.md'
 /** Between the 5 s of several clients and our 6 s. */
 const PAUSE_MS = 5_500
 const ERROR_MS = 200
 
-type Fault = (relay: Relay, client: Program) => Promise<void>
+type Fault = (interceptor: Interceptor, client: Program) => Promise<void>
 
-const pause: Fault = async (relay) => relay.pause(PAUSE_MS)
+const pause: Fault = async (interceptor) => interceptor.pause(PAUSE_MS)
 
 function errors(count: number): Fault {
-  return async (relay, client) => {
-    relay.isFailing = true
+  return async (interceptor, client) => {
+    interceptor.isFailing = true
     for (let sent = 0; sent < count; sent++) {
       client.say('earlier')
       await delay(ERROR_MS)
     }
-    relay.isFailing = false
+    interceptor.isFailing = false
   }
 }
 
 const [fewErrors, manyErrors] = [errors(2), errors(12)]
 
-const closedPort: Fault = async (relay, client) => {
-  relay.close()
-  await fewErrors(relay, client)
-  await relay.listen()
+const closedPort: Fault = async (interceptor, client) => {
+  interceptor.close()
+  await fewErrors(interceptor, client)
+  await interceptor.listen()
 }
 
 interface Client {
@@ -148,18 +148,18 @@ function defineTests(): void {
   afterAll(() => server.stop())
 
   async function readAfter(fault: Fault, client: Client, settings: string): Promise<string> {
-    const relay = new Relay(server.port)
+    const interceptor = new Interceptor(server.port)
     const [command, ...args] = client.command
-    const port = await relay.listen()
+    const port = await interceptor.listen()
     const program = new Program(command, [...args, client.software, `${port}`, settings])
     try {
       await program.hear(/^ready$/m)
-      await fault(relay, program)
+      await fault(interceptor, program)
       program.say('last')
       return await program.hear(/(?<=^last )\w+\n/m).then((outcome) => outcome.trim())
     } finally {
       await program.stop()
-      relay.close()
+      interceptor.close()
     }
   }
 
@@ -186,14 +186,14 @@ function defineTests(): void {
   })
 
   async function countSessionCopies(...phpFlags: string[]): Promise<number> {
-    const relays = [new Relay(server.port), new Relay(server.port)]
-    const ports = await Promise.all(relays.map((relay) => relay.listen()))
+    const interceptors = [new Interceptor(server.port), new Interceptor(server.port)]
+    const ports = await Promise.all(interceptors.map((interceptor) => interceptor.listen()))
     const savePath = ports.map((port) => `tcp://127.0.0.1:${port}`).join()
     try {
       await outputOf('php', ...phpFlags, 'memcache-session.php', savePath)
-      return relays.filter(({ received }) => received.includes('alice')).length
+      return interceptors.filter(({ received }) => received.includes('alice')).length
     } finally {
-      for (const relay of relays) relay.close()
+      for (const interceptor of interceptors) interceptor.close()
     }
   }
 

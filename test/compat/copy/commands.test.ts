@@ -11,7 +11,13 @@ import { startStandalone } from '../../support/fixtures.ts'
 import { freePorts } from '../../support/ports.ts'
 import { seededRandom } from '../../support/random.ts'
 import { runCli } from '../../support/run-cli.ts'
-import { binaryClient, prepare, startCopy, startRealMemcached, startRelay } from './servers.ts'
+import {
+  binaryClient,
+  prepare,
+  startCopy,
+  startInterceptor,
+  startRealMemcached,
+} from './servers.ts'
 
 test('it copies the kept keys with their flags and lifetimes, and refuses a second attempt', async () => {
   const { store, copy, old, fresh } = await prepare()
@@ -151,19 +157,25 @@ test('a target that evicts copies makes the copy fail', async () => {
 test('a logout is passed on after the reply to its copy was lost', async () => {
   const { memcached, store, old, fresh } = await prepare()
   await Promise.all([fresh.set('s:a', '1'), fresh.set('s:b', '1')])
-  const relay = await startRelay(memcached.port, /^HD c/, async () => {
+  const interceptor = await startInterceptor(memcached.port, /^HD c/, async () => {
     await Promise.all([fresh.delete('s:a'), fresh.set('s:b', '2')])
     return null
   })
-  expect((await startCopy(store, 'export', '--to-memcached', relay.address).ended).code).toBe(0)
-  expect([relay.isDue, await old.get('s:a'), await old.get('s:b')]).toEqual([false, null, '2'])
+  expect((await startCopy(store, 'export', '--to-memcached', interceptor.address).ended).code).toBe(
+    0,
+  )
+  expect([interceptor.isDue, await old.get('s:a'), await old.get('s:b')]).toEqual([
+    false,
+    null,
+    '2',
+  ])
 })
 
 test('a server that fails on large batches gets smaller ones', async () => {
   const { memcached, store, old } = await prepare()
   await Promise.all(Array.from({ length: 600 }, (_, at) => old.set(`s:${at}`, 'v')))
   const port = await freePorts(1)
-  const relay = net.createServer((client) => {
+  const interceptor = net.createServer((client) => {
     const server = net.connect(memcached.port, '127.0.0.1').on('error', () => {})
     server.pipe(client.on('error', () => {}))
     client.on('data', (chunk) => {
@@ -171,8 +183,8 @@ test('a server that fails on large batches gets smaller ones', async () => {
       else server.write(chunk)
     })
   })
-  relay.listen(port, '127.0.0.1')
-  onTestFinished(() => void relay.close())
+  interceptor.listen(port, '127.0.0.1')
+  onTestFinished(() => void interceptor.close())
   const { ended } = startCopy(store, 'import', '--from-memcached', `127.0.0.1:${port}`)
   expect(await ended).toMatchObject({ code: 0, last: { targetKeys: 600 } })
 })
@@ -208,13 +220,13 @@ test.each([
 ])('%s is retried or reported', async (_, pattern, replacement, code) => {
   const { memcached, store, old, fresh } = await prepare()
   await old.set('s:a', '1')
-  const relay = await startRelay(
+  const interceptor = await startInterceptor(
     memcached.port,
     pattern,
     async (text) => replacement && text.replace(pattern, replacement),
   )
-  const ended = await startCopy(store, 'import', '--from-memcached', relay.address).ended
-  expect([relay.isDue, ended.code, await fresh.get('s:a')]).toEqual([
+  const ended = await startCopy(store, 'import', '--from-memcached', interceptor.address).ended
+  expect([interceptor.isDue, ended.code, await fresh.get('s:a')]).toEqual([
     false,
     code,
     code === 0 ? '1' : null,

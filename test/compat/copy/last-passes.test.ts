@@ -13,7 +13,7 @@ import { Transfer } from '../../../src/procedures/transfer.ts'
 import { PassingError } from '../../../src/transfer/memcached/link.ts'
 import { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { selectPrefixes } from '../../../src/transfer/memcached/selection.ts'
-import { binaryClient, startRealMemcached, startRelay } from './servers.ts'
+import { binaryClient, startInterceptor, startRealMemcached } from './servers.ts'
 
 const PAGE_COUNT = 25_000
 
@@ -106,15 +106,15 @@ test.each([
 ])('after %s, the watch claims to know no keys', async (_, pattern, change) => {
   const { port } = await startRealMemcached()
   const old = binaryClient(port)
-  const relay = await startRelay(port, pattern, async (text) => change(text))
-  relay.isDue = false
-  const peer = peerAt(Number(relay.address.split(':')[1]))
+  const interceptor = await startInterceptor(port, pattern, async (text) => change(text))
+  interceptor.isDue = false
+  const peer = peerAt(Number(interceptor.address.split(':')[1]))
   const watch = (await peer.watchWrites(() => true)) ?? expect.unreachable()
   onTestFinished(() => watch.close())
   expect(await watch.takeKeys()).toBe(null)
   await old.set('s:seen', 'a')
   expect(await watch.takeKeys()).toEqual(new Set(['s:seen']))
-  relay.isDue = true
+  interceptor.isDue = true
   await old.set('s:lost', 'a')
   expect(await watch.takeKeys()).toBe(null)
 })

@@ -93,20 +93,20 @@ export function binaryClient(port: number) {
 }
 
 /** Changes the first reply that matches, or closes the connection instead if `change` gives null. */
-export async function startRelay(
+export async function startInterceptor(
   to: number,
   pattern: RegExp,
   change: (text: string) => Promise<string | null>,
 ) {
   const port = await freePorts(1)
-  const relay = { address: `127.0.0.1:${port}`, isDue: true }
+  const interceptor = { address: `127.0.0.1:${port}`, isDue: true }
   const listener = net.createServer((client) => {
     const server = net.connect(to, '127.0.0.1').on('error', () => {})
     client.on('error', () => {}).pipe(server)
     server.on('data', async (chunk) => {
       const text = chunk.toString('latin1')
-      if (!relay.isDue || !pattern.test(text)) return void client.write(chunk)
-      relay.isDue = false
+      if (!interceptor.isDue || !pattern.test(text)) return void client.write(chunk)
+      interceptor.isDue = false
       const changed = await change(text)
       if (changed === null) client.destroy()
       else client.write(changed, 'latin1')
@@ -114,7 +114,7 @@ export async function startRelay(
   })
   listener.listen(port, '127.0.0.1')
   onTestFinished(() => void listener.close())
-  return relay
+  return interceptor
 }
 
 export async function prepare(flags: string[] = []) {

@@ -8,7 +8,13 @@ import { io as realIo } from '../../../bin/lib/io.ts'
 import { PassingError } from '../../../src/transfer/memcached/link.ts'
 import { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { startStandalone } from '../../support/fixtures.ts'
-import { binaryClient, prepare, startCopy, startRealMemcached, startRelay } from './servers.ts'
+import {
+  binaryClient,
+  prepare,
+  startCopy,
+  startInterceptor,
+  startRealMemcached,
+} from './servers.ts'
 
 const keys = (prefix: string, count: number) =>
   Array.from({ length: count }, (_, at) => `${prefix}${`${at}`.padStart(24, '0')}`)
@@ -104,11 +110,11 @@ test('Ctrl-Z ends a listing, which is repeated afterwards', async () => {
 
 test('an export shortens an expiry after 2038, and needs no conditional delete in memcached 1.6.12', async () => {
   const { memcached, store, old, fresh } = await prepare()
-  const relay = await startRelay(memcached.port, /STAT version/, async (text) =>
+  const interceptor = await startInterceptor(memcached.port, /STAT version/, async (text) =>
     text.replace(/STAT version \S+/, 'STAT version 1.6.12'),
   )
   await Promise.all([fresh.set('s:late', 'x', 2_400_000_000), fresh.set('s:a', 'x')])
-  const following = startCopy(store, 'export', '--to-memcached', relay.address, '--follow')
+  const following = startCopy(store, 'export', '--to-memcached', interceptor.address, '--follow')
   await following.caughtUp()
   await fresh.delete('s:a')
   expect((await following.stop()).code).toBe(0)

@@ -1,6 +1,6 @@
 /**
  * Replaces memcached for tests that start their own server. It starts a three-server cluster with
- * equivalent flags, and relays the requested port (-p) or Unix socket (-s) to the leader, a
+ * equivalent flags, and pipes the requested port (-p) or Unix socket (-s) to the leader, a
  * follower or a proxy (TESTED_ROLE). It exits when that process does, or on a signal.
  */
 import net from 'node:net'
@@ -18,7 +18,7 @@ let ending: Promise<void> | null = null
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, end)
 const server = prepare()
 const listener = net.createServer({ pauseOnConnect: true }, (client) => {
-  void server.then((where) => relay(client, net.connect(where)))
+  void server.then((where) => pipeBothWays(client, net.connect(where)))
 })
 if (path) listener.listen(path)
 else listener.listen(Number(valueAfter('-p')), '127.0.0.1')
@@ -40,7 +40,7 @@ function valueAfter(flag: string): string | undefined {
   return args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined
 }
 
-function relay(client: net.Socket, server: net.Socket): void {
+function pipeBothWays(client: net.Socket, server: net.Socket): void {
   for (const [from, to] of [
     [client, server],
     [server, client],

@@ -84,7 +84,7 @@ test('pipelined gats of small values share their syncs', async () => {
 test.each([
   ['mixed requests', 'incr a 1\r\nget b\r\nincr c 1\r\nget d\r\n'.repeat(5), 20],
   ['more requests than the proxy accepts at once', 'get a\r\nget b\r\n'.repeat(1_500), 3_000],
-  ['requests that are relayed', 'get a\r\nstats\r\n'.repeat(3), 6],
+  ['requests that are passed through', 'get a\r\nstats\r\n'.repeat(3), 6],
 ])('the timeouts of %s do not add up', async (_, requests, count) => {
   const { cluster, connect } = await new Scenario(new SmallCluster(() => {}, {}, 1, 2)).ready()
   const client = connect()

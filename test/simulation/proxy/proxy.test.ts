@@ -197,7 +197,7 @@ test('a stopping proxy answers the requests in flight, even across a failover', 
   expect(process.proxy?.upstreamCount).toBe(0)
 })
 
-test('a relayed reply waits for a client that does not read', async () => {
+test('a passthrough reply waits for a client that does not read', async () => {
   const { cluster, process, connect } = await start(1)
   const client = connect()
   for (const key of 'abcd') await client.ask(set(key, 'x'.repeat(900_000)))

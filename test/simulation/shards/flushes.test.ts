@@ -117,7 +117,7 @@ test('a view does not pair a flush with hash ranges that the shard may have lost
   const view = shards?.gossip.views[1]
   if (!shards || !view?.leader) throw new Error('shard 1 has no leader')
   const beacon = { type: 'beacon', from: view.leader, to, asks: false, wants: 0 } as const
-  // This server relays its view, and the receiver confirms a flush for the ranges in it.
+  // This server gossips its view, and the receiver confirms a flush for the ranges in it.
   const viewAfter = (stateIndex: number) => {
     shards.gossip.receiveBeacon({ ...beacon, summary: { ...view, stateIndex, flush: 7 } })
     return shards.gossip.views[1]

@@ -1,5 +1,5 @@
 /**
- * Serves the streams of protocol/cluster/tunnel.ts, and opens them for the command `relay`.
+ * Serves the streams of protocol/cluster/tunnel.ts, and opens them for `TUNNEL_COMMAND`.
  *
  * Client ports are on loopback, so this is how commands reach another member. `join` and `leave` have
  * the cluster key, and open such streams themselves.

@@ -191,7 +191,7 @@ export class FlushAll {
   }
 }
 
-/** @param isDirect Whether the view comes from a member of its shard, and was not relayed. */
+/** @param isDirect Whether the view comes from a member of its shard, and is not second-hand. */
 function hasApplied(
   view: ShardView,
   { number, isDelayed, sent }: Flush,

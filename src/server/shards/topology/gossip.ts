@@ -60,7 +60,7 @@ export class Gossip {
   readonly #heardMs = new Map<ServerId, number>()
   /** Whether each of those servers runs an older version; absent until it has sent gossip. */
   readonly #isOlder = new Map<ServerId, boolean>()
-  /** The last view of each shard from one of its members. A relayed one may lack newer fields. */
+  /** The last view of each shard from one of its members. A second-hand view may lack newer fields. */
   readonly #direct: ShardView[] = []
   /** What each shard's leader last reported, and when. */
   readonly #memory: { use: KeptMemory | undefined; atMs: number }[] = []

@@ -104,7 +104,7 @@ export class OwnershipModel {
   readonly trace: string[] = []
   readonly #world: World
   #running: Group[]
-  /** Includes the groups that are gone, whose reports may still be relayed. */
+  /** Includes the groups that are gone, whose reports may still arrive second-hand. */
   readonly #all: Group[]
   recoveryCount = 0
 

@@ -163,7 +163,7 @@ test('a shutdown accepts the whole backlog although another client keeps the ser
 test.each([
   ['has quit', 2, 'quit\r\n'],
   ['was refused', 1, ''],
-  ['could not be relayed', 2, 'relay other:1\r\n'],
+  ['got no tunnel', 2, 'relay other:1\r\n'],
 ])('no timer retains a closed connection that %s', async (_, connectionsMax, request) => {
   const { connect, timers } = await serverWith(connectionsMax, null)
   connect()

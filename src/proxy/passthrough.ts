@@ -1,7 +1,7 @@
 /**
- * Relays a request over a connection of its own, because its reply may be long, slow or endless and
- * would block a shared link. This is how every request that is not about items is sent: statistics,
- * key listings, backups and cluster commands.
+ * Passes a request through on a connection of its own, because its reply may be long, slow or
+ * endless and would block a shared link. This is how every request that is not about items is sent:
+ * statistics, key listings, backups and cluster commands.
  *
  * The proxy need not know the format of the reply. It sends `mn` and `quit` after the request, so
  * the reply is complete if the server's stream ends with `MN`.
@@ -14,7 +14,7 @@ import { NO_BYTES } from '../protocol/bytes.ts'
 import type { Pool } from './pool.ts'
 import { SERVER_SILENCE_MS_MAX } from './shared-route.ts'
 
-export interface RelayOptions {
+export interface PassthroughOptions {
   /** The request, without its line ending. */
   readonly line: string
   /** Whether the request may be sent again if it got no reply. */
@@ -23,7 +23,7 @@ export interface RelayOptions {
   /** Receives the next part of the reply. @returns false to pause until `resume`. */
   readonly onData: (chunk: Buffer) => boolean
   /** @param failure Why the reply is incomplete; null if it is complete. */
-  readonly onEnd: (failure: string | null, isAnyRelayed: boolean) => void
+  readonly onEnd: (failure: string | null, hasReplyBegun: boolean) => void
 }
 
 const TRAILER = Buffer.from('MN\r\n')
@@ -33,18 +33,18 @@ const POLL_MS = 10
 const SILENT_MS_MAX = 600_000
 const BACKUP = /^ *backup( |$)/
 
-export class Relay {
+export class Passthrough {
   readonly #pool: Pool
-  readonly #options: RelayOptions
+  readonly #options: PassthroughOptions
   readonly #deadlineMs: number
   #attemptCount = 0
   #stream: Stream | null = null
   #timer: Timer | null = null
   /** The last bytes received, if they may be the trailer. */
   #tail: Buffer = NO_BYTES
-  #isAnyRelayed = false
+  #hasReplyBegun = false
 
-  constructor(pool: Pool, options: RelayOptions) {
+  constructor(pool: Pool, options: PassthroughOptions) {
     this.#pool = pool
     this.#options = options
     this.#deadlineMs = pool.io.clock.monotonicMs() + options.timeoutMs
@@ -74,9 +74,9 @@ export class Relay {
       if (this.#stream !== stream) return
       this.cancel()
       const failure = `server ${address.host}:${address.port} ${why}`
-      if (this.#tail.equals(TRAILER)) this.#options.onEnd(null, this.#isAnyRelayed)
-      else if (!this.#isAnyRelayed && (isRepeatable || !isSent)) this.#retry(failure)
-      else this.#options.onEnd(failure, this.#isAnyRelayed)
+      if (this.#tail.equals(TRAILER)) this.#options.onEnd(null, this.#hasReplyBegun)
+      else if (!this.#hasReplyBegun && (isRepeatable || !isSent)) this.#retry(failure)
+      else this.#options.onEnd(failure, this.#hasReplyBegun)
     }
     const awaitData = (ms: number) => this.#after(ms, () => end('does not answer'))
     const leader = this.#leader()
@@ -143,7 +143,7 @@ export class Relay {
     const end = bytes.length - tailBytes
     this.#tail = bytes.subarray(end)
     if (end === 0) return
-    this.#isAnyRelayed = true
+    this.#hasReplyBegun = true
     if (!this.#options.onData(bytes.subarray(0, end))) this.#stream?.pause()
   }
 

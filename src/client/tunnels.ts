@@ -1,20 +1,21 @@
 /** Reaches the members of a token cluster at their peer addresses; see protocol/cluster/tunnel.ts. */
 import { type Address, addressText, type Io, type SharedKey } from '../io/io.ts'
 import { streamView } from '../io/stream-view.ts'
-import { RELAYED, TUNNEL } from '../protocol/cluster/tunnel.ts'
+import { TUNNEL, TUNNEL_COMMAND, TUNNEL_OPENED } from '../protocol/cluster/tunnel.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
 import { exchange } from './exchange.ts'
 
 const REPLY_BYTES_MAX = 1_024
 
 /** @param io It logs in. @returns an Io whose streams lead through the member at `via`, and do not. */
-export function withRelay(io: Io, via: Address): Io {
+export function withTunnels(io: Io, via: Address): Io {
   const connect: Io['network']['connect'] = (remote, handler) => {
     let early: (Uint8Array | string)[] | null = []
     const write = (chunk: Uint8Array | string): boolean =>
       early ? early.push(chunk) > 0 : stream.write(chunk)
     const onReply = (line: string | null): Error | undefined => {
-      if (line !== RELAYED) {
+      if (line !== TUNNEL_OPENED) {
+        // The released text follows the name of the reply.
         const code = errorReplyOf(line ?? '')?.message ?? 'not relayed'
         return Object.assign(new Error(code), { code })
       }
@@ -22,7 +23,7 @@ export function withRelay(io: Io, via: Address): Io {
       early = null
       return undefined
     }
-    const request = `relay ${addressText(remote)}\r\n`
+    const request = `${TUNNEL_COMMAND} ${addressText(remote)}\r\n`
     const stream = exchange(
       io,
       via,

@@ -1,13 +1,13 @@
-/** Joins a client's connection to a tunnel to another member, after the command `relay`. */
+/** Joins a client's connection to a tunnel to another member, after `TUNNEL_COMMAND`. */
 
 import { endStream } from '../../io/end-stream.ts'
 import type { Stream, StreamHandler, Timer, Timers } from '../../io/io.ts'
-import { RELAYED } from '../../protocol/cluster/tunnel.ts'
+import { TUNNEL_OPENED } from '../../protocol/cluster/tunnel.ts'
 import type { OpenTunnel } from '../service/client-services.ts'
 
 const OPEN_MS = 2_000
 
-export class RelayedClient {
+export class TunneledClient {
   readonly #client: Stream
   readonly #tunnel: Stream | null
   #linger: Timer | null = null
@@ -28,7 +28,7 @@ export class RelayedClient {
       onOpen: () => {
         late.cancel()
         isOpen = true
-        client.write(`${RELAYED}\r\n`)
+        client.write(`${TUNNEL_OPENED}\r\n`)
       },
       onData: (chunk) => client.write(chunk) || this.#tunnel?.pause(),
       onDrain: () => client.resume(),

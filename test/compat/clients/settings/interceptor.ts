@@ -1,9 +1,9 @@
-/** A TCP relay to a server on loopback, which can pause or fail requests. */
+/** Stands between clients and a server on loopback, and can pause or fail requests. */
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 
-export class Relay {
+export class Interceptor {
   /** While this is true, each request resets its connection. */
   isFailing = false
   /** Everything that clients have sent. */
@@ -13,7 +13,7 @@ export class Relay {
   readonly #listener = createServer()
 
   constructor(serverPort: number) {
-    this.#listener.on('connection', (client) => this.#relay(client, connect(serverPort)))
+    this.#listener.on('connection', (client) => this.#join(client, connect(serverPort)))
   }
 
   /** After `close`, it listens on the same port again. */
@@ -31,7 +31,7 @@ export class Relay {
     this.#listener.close()
   }
 
-  #relay(client: Socket, server: Socket): void {
+  #join(client: Socket, server: Socket): void {
     for (const socket of [client, server]) socket.on('error', () => {})
     client.on('close', () => server.destroy())
     client.on('data', (chunk) => {

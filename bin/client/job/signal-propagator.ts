@@ -1,4 +1,4 @@
-/** Relays the signals that `raftcached client lock` receives to its job. */
+/** Propagates the signals that `raftcached client lock` receives to its job. */
 import { constants } from 'node:os'
 import { HAS_TERMINAL } from '../../lib/signals.ts'
 import { catchesHangup } from './hangup.ts'
@@ -35,7 +35,7 @@ const OTHER: readonly Signal[] = [
 const FROM_TERMINAL: readonly Signal[] = ['SIGINT', 'SIGQUIT', 'SIGTSTP', 'SIGWINCH', 'SIGINFO']
 const HANDLED: readonly Signal[] = [...STOPPING, ...SUSPENDING, ...OTHER, 'SIGCONT']
 
-export class SignalRelay {
+export class SignalPropagator {
   /** Whether a signal has asked the job to stop. */
   wasStopped = false
   /** null until the command has started. Signals are handled in a later turn. */
