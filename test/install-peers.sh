@@ -60,6 +60,11 @@ from_conda helm kubernetes-helm
 if [ "${1-}" = all ]; then
   packages="$packages catatonit containernetworking-plugins e2fsprogs lintian nftables qemu-system-x86"
   packages="$packages php-memcache python3-celery"
+  packages="$packages libplack-middleware-session-perl python3-beaker python3-cherrypy3"
+  packages="$packages php-horde-cache php-horde-hashtable php-horde-memcache php-horde-sessionhandler python3-memcache"
+  # Without php-cgi, Roundcube would bring Apache.
+  packages="$packages php-cgi roundcube-core roundcube-sqlite3"
+  from_conda gitea gitea
   # Docker's own package of containerd conflicts with Debian's.
   command -v containerd >/dev/null || packages="$packages containerd runc"
   from_conda kubernetes kubernetes-server=1.34 kubernetes-client etcd coredns
@@ -78,5 +83,7 @@ if [ ! -e $policy ]; then
   printf '#!/bin/sh\nexit 101\n' >$policy
   chmod +x $policy
 fi
+# Roundcube would otherwise create a database in a server of this machine.
+echo 'roundcube-core roundcube/dbconfig-install boolean false' | debconf-set-selections
 apt-get update -qq && apt-get install -y -qq --no-install-recommends $packages >/dev/null ||
   echo "could not install: tests will be skipped that need one of" $packages
