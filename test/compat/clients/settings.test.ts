@@ -15,6 +15,8 @@ import { blocksOf, readPage } from '../../support/docs/pages.ts'
 import { longDescribe } from '../../support/long.ts'
 import { PYTHON } from '../../support/processes.ts'
 import { TestStandalone } from '../../support/standalone.ts'
+import { type Driver, startRoundcube } from '../keep/roundcube.ts'
+import { Browser } from '../keep/web-site.ts'
 import { Program } from './program.ts'
 import { Relay } from './settings/relay.ts'
 
@@ -23,7 +25,7 @@ const GUIDE = 'docs/guides/connect-a-client.md'
 const PAUSE_MS = 5_500
 const ERROR_MS = 200
 
-type Fault = (relay: Relay, client: Program) => Promise<void>
+type Fault = (relay: Relay, client: Pick<Program, 'say'>) => Promise<void>
 
 const pause: Fault = async (relay) => relay.pause(PAUSE_MS)
 
@@ -112,7 +114,13 @@ const CLIENTS: readonly Client[] = [
   },
 ]
 
-function settingsOf({ software, settings }: Client): string {
+/** Roundcube is a whole site, and each of its drivers needs another setting. */
+const ROUNDCUBE_NEEDS = [
+  ['memcache', /.*'memcache_timeout'.*/, pause],
+  ['memcached', /.*'memcache_pconnect'.*/, closedPort],
+] as const
+
+function settingsOf({ software, settings }: Pick<Client, 'software' | 'settings'>): string {
   const printed = CLIENT_SETTINGS.find((each) => each.software === software)
   return settings ?? printed?.lines.join('\n') ?? ''
 }
@@ -123,7 +131,12 @@ async function outputOf(command: string, ...args: string[]): Promise<string> {
 }
 
 test('every program with printed settings is tested', () => {
-  const tested = [...CLIENTS.map(({ software }) => software), 'MediaWiki', 'SimpleSAMLphp']
+  const tested = [
+    ...CLIENTS.map(({ software }) => software),
+    'MediaWiki',
+    'Roundcube',
+    'SimpleSAMLphp',
+  ]
   expect(CLIENT_SETTINGS.filter(({ software }) => !tested.includes(software))).toEqual([])
 })
 
@@ -133,6 +146,11 @@ test.each(CLIENTS)('every setting of $software is tested', (client) => {
     settingsOf(client).replace(client.forWrites ?? '', ''),
   )
   expect(rest.replace(/127\.0\.0\.1|11211/g, '')).not.toMatch(/\d/)
+})
+
+test('every setting of Roundcube is tested', () => {
+  const lines = settingsOf({ software: 'Roundcube' }).split('\n')
+  expect(lines.filter((line) => !ROUNDCUBE_NEEDS.some(([, need]) => need.test(line)))).toEqual([])
 })
 
 longDescribe('in the real client', defineTests)
@@ -172,6 +190,31 @@ function defineTests(): void {
         expect(outcomes).toEqual(['hit', 'failed'])
       })
     }
+  }
+
+  async function browseAfter(fault: Fault, driver: Driver, settings: string): Promise<string> {
+    const relay = new Relay(server.port)
+    try {
+      const site = await startRoundcube(driver, await relay.listen(), settings)
+      const browser = new Browser(site.server)
+      await site.logIn(browser, 'alice')
+      expect(await site.userOf(browser)).toBe('alice')
+      const earlier: Promise<string>[] = []
+      await fault(relay, { say: () => void earlier.push(site.userOf(browser)) })
+      await Promise.all(earlier)
+      return (await site.userOf(browser)) === 'alice' ? 'hit' : 'failed'
+    } finally {
+      relay.close()
+    }
+  }
+
+  for (const [driver, setting, fault] of ROUNDCUBE_NEEDS) {
+    test(`Roundcube with the driver ${driver} needs ${/memcache_\w+/.exec(setting.source)}`, async () => {
+      const settings = settingsOf({ software: 'Roundcube' })
+      const variants = [settings, settings.replace(setting, '')]
+      const outcomes = await Promise.all(variants.map((each) => browseAfter(fault, driver, each)))
+      expect(outcomes).toEqual(['hit', 'failed'])
+    })
   }
 
   test('Django needs both timeouts to give up on a dead machine', async () => {
