@@ -1,6 +1,7 @@
 /** `raftcached usage --cookie`: shows whether the session of a browser is kept. */
 
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
+import { withFlags } from '../../src/admin/store-view.ts'
 import { listsIn } from '../../src/protocol/cluster/eviction-settings.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { needsKeeping } from '../../src/protocol/programs/known-keys.ts'
@@ -27,7 +28,7 @@ const NOTHING_EVICTABLE =
 const LIST_IS_FULL =
   'The list has no room for another entry: replace some entries by a shorter prefix.'
 
-export async function checkCookie(cluster: ClusterAccess): Promise<void> {
+export async function checkCookie(cluster: ClusterAccess, clusterFlags: string): Promise<void> {
   const store = new ClusterPeer(cluster)
   try {
     // The settings come first, so that nobody pastes a cookie for a server that is down.
@@ -41,7 +42,9 @@ export async function checkCookie(cluster: ClusterAccess): Promise<void> {
     const cookie = new Cookie(await readCookie())
     printProgress('examining all keys')
     const sessions = await retrying(io, [store], () => findSessions(store, cookie))
-    const lines = sessions.flatMap((session) => ['', ...linesOf(session, modes)]).slice(1)
+    const lines = sessions
+      .flatMap((session) => ['', ...linesOf(session, modes, clusterFlags)])
+      .slice(1)
     await printing(async (out) => {
       for (const line of lines.length > 0 ? lines : describeNotFound(cookie))
         out.line(printableMessage(line))
@@ -52,7 +55,7 @@ export async function checkCookie(cluster: ClusterAccess): Promise<void> {
   }
 }
 
-function linesOf(session: FoundSession, modes: Modes): string[] {
+function linesOf(session: FoundSession, modes: Modes, clusterFlags: string): string[] {
   const finding = [describeFound(session), describeSurvival(session, modes)]
   if (isSafe(session, modes) || (session.known && !needsKeeping(session.known))) return finding
   if (session.role === 'companion') return finding
@@ -64,7 +67,7 @@ function linesOf(session: FoundSession, modes: Modes): string[] {
           session.role === 'session'
             ? 'To keep such keys, run:'
             : 'Only if such keys are sessions, run:',
-          ...commands.map((line) => `  ${line}`),
+          ...commands.map((line) => `  ${withFlags(line, clusterFlags)}`),
         ]
       : entryOf(session)
         ? [LIST_IS_FULL]

@@ -3,6 +3,7 @@
 import { type Command, Option } from 'commander'
 import { explain } from '../../src/admin/explain.ts'
 import { shortSizeText } from '../../src/admin/format.ts'
+import { withFlags } from '../../src/admin/store-view.ts'
 import { type ClusterUsage, fetchUsage } from '../../src/admin/usage.ts'
 import { keyBytes, keyString } from '../../src/client/key-strings.ts'
 import { listsIn } from '../../src/protocol/cluster/eviction-settings.ts'
@@ -14,7 +15,12 @@ import type { SurveyedPrefix } from '../../src/transfer/memcached/key-groups.ts'
 import { ClusterPeer } from '../../src/transfer/memcached/peer.ts'
 import { type SessionScan, scanSessions } from '../../src/transfer/memcached/session-scan.ts'
 import { nameOfRow } from '../../src/transfer/memcached/survey-report.ts'
-import { addClusterFlags, type ClusterFlags, clusterOf } from '../lib/cluster-flags.ts'
+import {
+  addClusterFlags,
+  type ClusterFlags,
+  clusterOf,
+  typedClusterFlags,
+} from '../lib/cluster-flags.ts'
 import { printWarning } from '../lib/credentials/secret-file.ts'
 import { io } from '../lib/io.ts'
 import { printing, printProgress } from '../lib/output.ts'
@@ -59,29 +65,35 @@ Examples:
   raftcached usage --cookie
   raftcached usage --json | jq '.prefixes[] | select(.isKept | not) | .prefix'`,
     )
-    .action(async (flags: ClusterFlags & { json?: boolean; scan?: boolean; cookie?: boolean }) => {
-      const cluster = await clusterOf(io, flags)
-      if (flags.cookie) return checkCookie(cluster)
-      const usage = await fetchUsage(cluster)
-      if (!flags.json) await print(linesOf(usage))
-      const store = new ClusterPeer(cluster)
-      try {
-        const settings = flags.scan || !flags.json ? await store.stats('settings') : null
-        const isScanned = settings && (flags.scan || settings.has('persist_sessions'))
-        if (isScanned && usage.isSampled) printProgress('examining all keys')
-        const scan = isScanned
-          ? await retrying(io, [store], () => scanSessions(io, store, listsIn(settings)))
-          : null
-        if (flags.json)
-          await print([printableJson(scan ? { ...usage, scan: jsonOf(scan) } : usage)])
-        else if (scan && settings) await print(linesOfScan(scan, settings))
-      } catch (error) {
-        if (flags.scan) throw error
-        printWarning(`the keys were not examined for sessions: ${explain(error)}`)
-      } finally {
-        store.close()
-      }
-    })
+    .action(
+      async (
+        flags: ClusterFlags & { json?: boolean; scan?: boolean; cookie?: boolean },
+        command: Command,
+      ) => {
+        const clusterFlags = typedClusterFlags(command)
+        const cluster = await clusterOf(io, flags)
+        if (flags.cookie) return checkCookie(cluster, clusterFlags)
+        const usage = await fetchUsage(cluster)
+        if (!flags.json) await print(linesOf(usage))
+        const store = new ClusterPeer(cluster)
+        try {
+          const settings = flags.scan || !flags.json ? await store.stats('settings') : null
+          const isScanned = settings && (flags.scan || settings.has('persist_sessions'))
+          if (isScanned && usage.isSampled) printProgress('examining all keys')
+          const scan = isScanned
+            ? await retrying(io, [store], () => scanSessions(io, store, listsIn(settings)))
+            : null
+          if (flags.json)
+            await print([printableJson(scan ? { ...usage, scan: jsonOf(scan) } : usage)])
+          else if (scan && settings) await print(linesOfScan(scan, settings, clusterFlags))
+        } catch (error) {
+          if (flags.scan) throw error
+          printWarning(`the keys were not examined for sessions: ${explain(error)}`)
+        } finally {
+          store.close()
+        }
+      },
+    )
 }
 
 function print(lines: readonly string[]): Promise<void> {
@@ -100,11 +112,12 @@ function jsonOf({ missed, tooWide, commands }: SessionScan): object {
   return { missed: missed.map(rowOf), tooWide: tooWide.map(rowOf), commands }
 }
 
-function linesOfScan(scan: SessionScan, settings: StatLines): string[] {
+function linesOfScan(scan: SessionScan, settings: StatLines, clusterFlags: string): string[] {
   const { missed, tooWide, hasSessions, commands, commandsIfSessions } = scan
   const section = (title: string, lines: readonly string[]): string[] =>
     lines.length === 0 ? [] : ['', title, ...lines]
-  const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${line}`)
+  const indented = (lines: readonly string[]): string[] =>
+    lines.map((line) => `  ${withFlags(line, clusterFlags)}`)
   const rowLine = (kind: string) => (row: SurveyedPrefix) =>
     lineOf([countOf(row.items), shortSizeText(row.bytes)], kind, printableMessage(nameOfRow(row)))
   const allKept = [

@@ -30,7 +30,7 @@ test('the proposed entry keeps the sessions through a flush and a crash', async 
   const [, ...words] = `${/raftcached config .*/.exec(before.stdout)}`
     .replaceAll("'", '')
     .split(' ')
-  await runCli('store', [...words, '--server', server.address])
+  await runCli('store', words)
 
   await runCli('client', ['flush', '--server', server.address])
   await server.kill()

@@ -69,7 +69,11 @@ export const CLIENT_SETTINGS: readonly ClientSettings[] = [
       '}',
     ],
   },
-  { software: 'Roundcube', place: 'config.inc.php', lines: ["$config['memcache_timeout'] = 6;"] },
+  {
+    software: 'Roundcube',
+    place: 'config.inc.php',
+    lines: ["$config['memcache_timeout'] = 6;", "$config['memcache_pconnect'] = false;"],
+  },
   { software: 'express-session', place: 'the options of connect-memcached', lines: NODE_OPTIONS },
   { software: 'rate-limiter-flexible', place: 'the options of its client', lines: NODE_OPTIONS },
 ]

@@ -12,7 +12,7 @@ import { type DerivedEntry, Neighbours } from './neighbours.ts'
 /** A program can cache many items under a session's ID. So many prefixes of such keys are examined. */
 const PREFIXES_MAX = 8
 const KEYS_MAX = 1_000
-const LEADING_WORDS = /^([A-Za-z][a-z]+[_:.-])+(?=.{16})/
+const LEADING_WORDS = /^([A-Za-z]+[:.]|[A-Za-z][a-z]{2,}[_-])+(?=.{16})/
 const LONG_TOKEN = /[\w,+-]{16,}/g
 
 /**
