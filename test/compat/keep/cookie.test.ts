@@ -155,12 +155,10 @@ describe.skipIf(!isInstalled)('the cookie', () => {
     expect(isKept, output).toBe(false)
     expect(commands, output).not.toEqual([])
     for (const input of [`${program.cookie}=${value}`, `Cookie: ${alice.cookieHeader}`])
-      expect(check(store, value, input).output).toBe(output)
+      expect(check(store, value, input).commands).toEqual(commands)
     for (const command of commands) {
-      // A command that names no server must not go to the default port.
-      const server = command.includes('--server') ? [] : ['--server', store.address]
-      await runCli('raftcached', [...argumentsOf(command), ...server])
-      expect.soft(server, 'what the command lacks').toEqual([])
+      expect(command).toContain(`--server ${store.address}`)
+      await runCli('raftcached', argumentsOf(command))
     }
 
     const browsers = new Map([['alice', alice]])
