@@ -79,10 +79,8 @@ export async function withHttp(server: Server, parts: ServerParts) {
     const served = frontOf(server, parts)
     const front = await listen(parts, parts.client.port + PORT_STEP, served)
     const metrics = address && new MetricsPort({ ...served, timers, tls, address }, logger)
-    if (front) {
-      if (!parts.isPrivate) server.httpPort = front.address.port
-      server.drainOthers = () => front.drain()
-    }
+    if (front && !parts.isPrivate) server.httpPort = front.address.port
+    server.drainOthers = async () => void (await Promise.all([front?.drain(), metrics?.stop()]))
     const stop = async () => {
       await server.stop()
       await Promise.all([front?.stop(), metrics?.stop()])

@@ -543,7 +543,9 @@ export class Server {
   /** Takes the slow steps of a stop while the ports are still open. */
   async #prepareHandover(): Promise<void> {
     await this.#member.replica?.admin.transferLeadership()
-    await Promise.all([this.#clients.awaitPages(), this.drainOthers()])
+    await Promise.all([this.drainOthers(), this.#relayServer?.drain()])
+    // This comes last, because the moment without pages is short.
+    await this.#clients.awaitPages()
   }
 
   /** Closes the ports, and detaches the connections that the next process can continue. */

@@ -145,6 +145,11 @@ export abstract class ClientSocket implements StreamHandler {
     return this.unsentBytes > 0
   }
 
+  /** Whether the end of the connection would have to wait for the client, a transfer or a login. */
+  get isSlow(): boolean {
+    return this.isSending || this.isTransferring || this.isLoginPending
+  }
+
   get unsentBytes(): number {
     return this.stream.bufferedBytes
   }

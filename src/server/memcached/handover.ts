@@ -9,8 +9,8 @@ import { type DetachedStream, type Io, sleep } from '../../io/io.ts'
 import type { ClientSocket } from './client-socket.ts'
 
 const POLL_MS = 1
-/** All other clients wait meanwhile, so a client that pauses within a request gets little time. */
-const PAUSE_MS_MAX = 250
+/** All other clients wait meanwhile, so a client gets only this long to send its request and read its replies. */
+export const HURRIED_MS = 100
 
 /**
  * @returns whether the connection is between two requests. Otherwise it has to be closed.
@@ -24,11 +24,11 @@ export async function finishRequests(
 ): Promise<boolean> {
   // Polls are counted instead of time, so that a stall of this process is not blamed on the client.
   let pausedMs = 0
-  while (connection.isStateless && pausedMs < PAUSE_MS_MAX && clock.monotonicMs() < endMs) {
+  while (connection.isStateless && pausedMs < HURRIED_MS && clock.monotonicMs() < endMs) {
     const { missingBytes } = connection
     if (missingBytes === 0) return true
     const chunk = missingBytes === null ? null : stream.read(missingBytes)
-    pausedMs = chunk?.length === 0 ? pausedMs + POLL_MS : 0
+    if (chunk?.length === 0 || connection.isSending) pausedMs += POLL_MS
     if (chunk?.length) connection.onData(chunk)
     else await sleep(timers, POLL_MS)
   }

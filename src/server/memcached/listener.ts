@@ -24,7 +24,7 @@ import type { ClientSocket, SocketHost } from './client-socket.ts'
 import { Connection } from './connection.ts'
 import type { FlushQueue } from './flush-queue.ts'
 import { GcTrigger } from './garbage.ts'
-import { finishRequests } from './handover.ts'
+import { finishRequests, HURRIED_MS } from './handover.ts'
 import { Shared } from './shared.ts'
 import { PendingLogins } from './unauthenticated.ts'
 
@@ -42,8 +42,6 @@ const GRACE_MS = 250
  * `linger` serves a connection until it is this old.
  */
 const PAGE_MS = 2_000
-/** How long a connection that has to close may go on sending while other connections wait for the handover. */
-const HURRIED_MS = 100
 const LINGER_POLL_MS = 5
 /** Long enough for the next call of a busy client to find the port closed. */
 const PORT_PAUSE_MS = 2_000
@@ -87,6 +85,7 @@ export class ClientListener {
   readonly #ports: Listener[] = []
   readonly #files: Listener[] = []
   #checkTimer: Timer | null = null
+  #hurryTimer: Timer | null = null
   #acceptedCount = 0
   #isStopped = false
 
@@ -173,6 +172,7 @@ export class ClientListener {
   }
 
   destroy(): void {
+    this.#hurryTimer?.cancel()
     for (const connection of this.#connections)
       if (!this.#detached.has(connection)) connection.destroy()
   }
@@ -189,7 +189,7 @@ export class ClientListener {
     const stalled = new Map(sending.map((each) => [each, each.unsentBytes]))
     for (let nowMs = clock.monotonicMs(); nowMs < endMs; nowMs = clock.monotonicMs()) {
       const hasPage = [...this.#connections].some(
-        (each) => this.#isYoung(each, nowMs) && !each.mayHandOver,
+        (each) => this.#isYoung(each, nowMs, PAGE_MS) && !each.mayHandOver,
       )
       if (!hasPage && stalled.size === 0) return
       await sleep(timers, LINGER_POLL_MS)
@@ -198,44 +198,55 @@ export class ClientListener {
     for (const connection of stalled.keys()) connection.destroy()
   }
 
-  #isYoung(connection: ClientSocket, nowMs: number): boolean {
-    return nowMs < (this.#acceptedMs.get(connection) ?? -PAGE_MS) + PAGE_MS
+  #isYoung(connection: ClientSocket, nowMs: number, pageMs: number): boolean {
+    return nowMs < (this.#acceptedMs.get(connection) ?? -pageMs) + pageMs
   }
 
   /**
    * Keeps serving the open connections for a moment, because their clients have no other server: a
    * client that has just connected is about to send a request, and may log a user out if that fails.
    * Resolves once the requests that were received have begun, or after `PAGE_MS`.
-   * @param handsOver Whether `handOver` follows. Its connections need no such time. If there are any,
-   *   new clients are probably of their kind, and must not wait for the pages of the other kind.
+   * @param handsOver Whether `handOver` follows. Its connections need no such time. The pages on other
+   *   connections have had `awaitPages`, so only those that end within `HURRIED_MS` are still served.
    */
   async linger(handsOver = false): Promise<void> {
     const { timers } = this.#options.io
+    if (handsOver) {
+      this.#closeSlowAfter(HURRIED_MS)
+      const closing = [...this.#connections].filter((each) => !each.mayHandOver)
+      return this.#serveUntilQuiet(closing, 0, HURRIED_MS, true)
+    }
     // New clients are waiting, so a client that does not read its replies gets no more time.
     if (this.#options.areSocketsKept) {
       timers.after(PAGE_MS, () => {
         for (const connection of this.#connections) if (connection.isSending) connection.destroy()
       })
     }
-    const closing = [...this.#connections].filter((each) => !(handsOver && each.mayHandOver))
-    const isHurried = closing.length < this.#connections.size
-    await this.#serveUntilQuiet(closing, isHurried ? 0 : GRACE_MS, !isHurried, handsOver)
+    await this.#serveUntilQuiet([...this.#connections], GRACE_MS, PAGE_MS)
+  }
+
+  /** Until `destroy`, closes each connection that cannot be handed over, and that `drain` would wait for. */
+  #closeSlowAfter(delayMs: number): void {
+    this.#hurryTimer = this.#options.io.timers.after(delayMs, () => {
+      for (const each of this.#connections) if (each.isSlow && !each.mayHandOver) each.destroy()
+      this.#closeSlowAfter(LINGER_POLL_MS)
+    })
   }
 
   /** Like `linger`, where clients have other servers: serves only the requests that have arrived. */
   serveReceived(): Promise<void> {
-    return this.#serveUntilQuiet([...this.#connections], 0, true)
+    return this.#serveUntilQuiet([...this.#connections], 0, PAGE_MS)
   }
 
   async #serveUntilQuiet(
     connections: readonly ClientSocket[],
     graceMs: number,
-    awaitsPages: boolean,
+    pageMs: number,
     handsOver = false,
   ): Promise<void> {
     const { clock, timers } = this.#options.io
     const startMs = clock.monotonicMs()
-    const endMs = startMs + (awaitsPages ? PAGE_MS : HURRIED_MS)
+    const endMs = startMs + pageMs
     /** For each connection, when its socket last may have held more input. */
     const served = new Map(connections.map((connection) => [connection, -QUIET_MS]))
     for (const connection of served.keys()) connection.takeIsStreaming()
@@ -245,7 +256,7 @@ export class ClientListener {
       nowMs = clock.monotonicMs()
       const neededMs = nowMs < startMs + graceMs ? QUIET_MS : 0
       for (const [connection, streamedMs] of served) {
-        const isYoung = awaitsPages && this.#isYoung(connection, nowMs)
+        const isYoung = this.#isYoung(connection, nowMs, pageMs)
         // Where TLS is optional, only its first bytes show that a client does not use TLS.
         const continues = handsOver && connection.mayHandOver
         if (continues || !this.#connections.has(connection)) served.delete(connection)

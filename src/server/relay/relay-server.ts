@@ -43,6 +43,7 @@ export class RelayServer {
   readonly #tunnels = new Set<ServedTunnel>()
   readonly #justLoaded = new Set<string>()
   #isStopping = false
+  #drained: Promise<void> | null = null
 
   constructor(options: RelayServerOptions) {
     this.#options = options
@@ -74,7 +75,12 @@ export class RelayServer {
   }
 
   /** Resolves once the other members have the outcomes of their writes, and send no more. */
-  async drain(): Promise<void> {
+  drain(): Promise<void> {
+    this.#drained ??= this.#drain()
+    return this.#drained
+  }
+
+  async #drain(): Promise<void> {
     const { clock, timers } = this.#options.io
     const endMs = clock.monotonicMs() + DRAIN_MS
     this.#isStopping = true

@@ -4,10 +4,15 @@ import { rmSync, writeSync } from 'node:fs'
 import net from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
+import { readPageFiles } from '../../../../bin/lib/page-files.ts'
+import { withHttp } from '../../../../src/http/app.ts'
+import { EventLog } from '../../../../src/http/events.ts'
 import type { DetachedStream } from '../../../../src/io/io.ts'
 import { defaultsOf } from '../../../../src/options/table.ts'
 import { standaloneRole, startServer } from '../../../../src/server/start.ts'
+import { makePair } from '../../../support/auth/certificates.ts'
 import { usersOf } from '../../../support/auth/users.ts'
+import { suiteDirectory } from '../../../support/directories.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { freePorts } from '../../../support/ports.ts'
 import { io, makeDirectory } from '../../../support/processes.ts'
@@ -53,7 +58,7 @@ async function start(setup = {}) {
     }
     return server.keptConnections.length
   }
-  return { server, socket, stop, received: () => received }
+  return { server, client, socket, stop, received: () => received }
 }
 
 test.each([
@@ -133,4 +138,75 @@ test.each([
   }
   expect(await stopped).toBe(1)
   expect(received()).toBe(`STORED\r\n${'MN\r\n'.repeat(5)}`)
+})
+
+const LOGIN = 'set auth 0 0 4\r\nme x\r\n'
+const BIG = `set big 0 0 500000\r\n${'v'.repeat(500_000)}\r\n`
+const { cert, key } = makePair(suiteDirectory(), 'server')
+
+/** Each sends its first bytes, and then takes a step every 20 ms. */
+const SLOW_CLIENTS = [
+  ['an idle login', { users: usersOf('me:x') }, LOGIN, () => {}],
+  ['a busy login', { users: usersOf('me:x') }, LOGIN, (link) => link.write('mn\r\n')],
+  ['a TLS handshake', { tls: { current: { cert, key }, acceptsPlain: false } }, '\x16', () => {}],
+  ['a slow value', {}, 'set k 0 0 9999\r\n', (link) => link.write('v')],
+  ['a slow reader', {}, 'get big\r\n'.repeat(50), (link) => link.read()],
+  ['a slow reader with state', {}, `status\r\n${'get big\r\n'.repeat(50)}`, (link) => link.read()],
+] satisfies [string, object, string, (link: net.Socket) => unknown][]
+
+test.each(SLOW_CLIENTS)(
+  'once the port has closed, %s is not awaited',
+  async (_, setup, first, step) => {
+    const { server, client, socket, stop } = await start(setup)
+    if (Object.keys(setup).length === 0) await once(socket.end(BIG), 'data')
+    socket.destroy()
+    const links: net.Socket[] = []
+    const steps = setInterval(() => links.forEach(step), 20)
+    onTestFinished(() => {
+      clearInterval(steps)
+      for (const link of links) link.destroy()
+    })
+    const connect = async () => {
+      const link = net.connect(client).on('error', () => {})
+      await once(link, 'connect')
+      link.write(first)
+      links.push(link)
+      await sleep(200)
+    }
+    await connect()
+    const stopped = stop()
+    // A client has begun recently whenever the port closes.
+    await expect(async () => {
+      for (;;) await connect()
+    }).rejects.toThrow()
+    // The server's timers share this event loop, and each of the slower limits is above 2 s.
+    for (let count = 0; count < 20 && server.connectionCount > 0; count++) await sleep(50)
+    expect(server.connectionCount).toBe(0)
+    await stopped
+  },
+)
+
+test('the port for metrics is drained before clients wait', async () => {
+  const { server, client, stop } = await start()
+  const metricsAddress = { host: '127.0.0.1', port: await freePorts(1) }
+  const logger = new EventLog({ info() {}, warn() {}, error() {} }, io.clock)
+  const http = await withHttp(server, {
+    io,
+    logger,
+    events: logger,
+    pageFiles: readPageFiles(),
+    client,
+    flags: { hport: 0, metricsAddress },
+    httpConnectionsMax: 10,
+    clientMemoryBytes: undefined,
+  })
+  onTestFinished(http.stop)
+  const connect = async () => {
+    const link = net.connect(metricsAddress)
+    await once(link, 'connect')
+    return link.destroy()
+  }
+  await eventually('the port for metrics', connect)
+  await stop()
+  await expect(connect()).rejects.toThrow('ECONNREFUSED')
 })

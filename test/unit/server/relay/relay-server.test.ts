@@ -198,6 +198,16 @@ describe('a stop', () => {
     expect(isDrained).toBe(true)
   })
 
+  test('does not wait again after the port has closed', async () => {
+    void server.drain()
+    time.pass(1_000)
+    await settle()
+    let isDrained = false
+    void server.drain().then(() => (isDrained = true))
+    await settle()
+    expect([tunnel.isDestroyed, isDrained]).toEqual([false, true])
+  })
+
   test('closes the tunnels at once without a replica', () => {
     known.replica = null
     void server.drain()
