@@ -16,13 +16,14 @@ export interface Preloaded extends LoadedKeystore {
   readonly loggedCache: LoggedCache | undefined
 }
 
-/** @returns undefined if there is no snapshot. @throws Error if the snapshot cannot be read. */
+/** @returns undefined if there is no snapshot. @throws Error if the snapshot cannot be read, or on the signal. */
 export async function preload(
   io: Io,
   directory: string,
   persistsSessions: boolean,
+  signal?: AbortSignal,
 ): Promise<Preloaded | undefined> {
-  const disk = readOnlyDisk(io.disk)
+  const disk = readOnlyDisk(io.disk, () => signal?.throwIfAborted())
   const clusterId = (await identityIn(disk, directory))?.clusterId
   if (!clusterId) return undefined
   const at = groupDirectory(directory, GROUP, clusterId)

@@ -72,3 +72,8 @@ test.each(['identity', 'groups/0/keystore'])('nothing is preloaded without %s', 
   await disk.remove(`${DATA}/${name}`)
   expect(await preload(offlineIo(disk), DATA, false)).toBeUndefined()
 })
+
+test('a preload ends on its signal', async () => {
+  const signal = AbortSignal.abort(new Error('the previous process has died'))
+  await expect(preload(offlineIo(disk), DATA, false, signal)).rejects.toThrow('has died')
+})
