@@ -11,6 +11,7 @@ import { LossyOutput } from './lossy-output.ts'
 /** The priorities of syslog(3). */
 const PRIORITIES = { fatal: 2, error: 3, warn: 4, info: 6, debug: 7, trace: 7 } as const
 const HEALTH_MS = 5_000
+const NOTIFY_AGAIN_MS = 1_000
 
 export type LogLevel = keyof typeof PRIORITIES
 
@@ -53,7 +54,10 @@ export function reportReady(): void {
 export function notifySystemd(): void {
   if (!process.env.NOTIFY_SOCKET) return
   execFile('systemd-notify', ['--ready'], (error) => {
-    if (error) printError(`systemd-notify has failed (${error.code}): use Type=exec in the unit\n`)
+    // systemctl kill reaches every process of the unit, and the start would never end.
+    if (error?.signal) setTimeout(notifySystemd, NOTIFY_AGAIN_MS).unref()
+    else if (error)
+      printError(`systemd-notify has failed (${error.code}): use Type=exec in the unit\n`)
   })
 }
 
