@@ -94,6 +94,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'integration/server/memcached/handover',
     'integration/server/snapshots/preload',
     'integration/io/connection-queues',
+    'integration/io/stand-in',
   ],
   applications: ['compat/clients/proxy', 'compat/page/single-server'],
   releases: ['compat/release/data', 'compat/release/fa9f6ed'],

@@ -38,7 +38,7 @@ export interface ServerProcess {
   /** Runs on a signal, and calls `stop`. The server may still be starting. */
   readonly aroundStop?: ((server: Server, stop: () => Promise<void>) => Promise<void>) | undefined
   /** Runs before the service manager learns that the server is ready. */
-  readonly beforeReady?: (server: Server) => void
+  readonly beforeReady?: (server: Server) => Promise<void> | void
 }
 
 export interface StartedServer {
@@ -126,7 +126,7 @@ export async function runServer(
       httpConnectionsMax,
       clientMemoryBytes: flags.clientMemory,
     })
-    beforeReady?.(server)
+    await beforeReady?.(server)
     return { ...running, stop: () => aroundStop(server, running.stop) }
   }
   const abandonStart = async (): Promise<void> => {

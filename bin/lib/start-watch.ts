@@ -36,6 +36,8 @@ export class StartWatch {
   readonly io: Io
   /** The default applies until the options have been read. */
   timeoutMs: number = defaultsOf('serve').requestTimeout
+  /** Whether the previous process has been serving the clients while this process began. */
+  hasPredecessor = false
   readonly followsFailure = hasFailedStart()
   readonly #points: readonly ListenPoint[]
   readonly #stall = new DiskStall(io.disk, io.clock)
@@ -50,7 +52,7 @@ export class StartWatch {
 
   /** @param whyWaiting Returns null while the start makes progress, as when it loads data. */
   async watch(whyWaiting: () => string | null): Promise<void> {
-    let waitedMs = EARLIER_MS + uptimeMs()
+    let waitedMs = EARLIER_MS + (this.hasPredecessor ? 0 : uptimeMs())
     while (!this.#isOver) {
       const beforeMs = uptimeMs()
       await sleep(io.timers, POLL_MS)

@@ -7,5 +7,5 @@ export const DIRECTORY_HINT = `(with the package, DIR is ${SERVICE_DIRECTORY})`
 
 /** Where a server listens while a procedure prepares it. Applications do not use this socket. */
 export const STAGED_SOCKET = '/run/raftcached-serve/staged.sock'
-/** Names the old process during an overlapping restart. The unit reads it too. */
+/** Names the process that a restart replaces; see overlap-state.ts. The unit reads it too. */
 export const PREDECESSOR_FILE = '/run/raftcached-serve/predecessor'

@@ -15,6 +15,7 @@ import { tcpAddresses } from '../options/memcached.ts'
 import { PREDECESSOR_FILE } from '../options/service-paths.ts'
 import { defaultsOf } from '../options/table.ts'
 import { NO_BYTES } from '../protocol/bytes.ts'
+import { decodeOverlap } from '../protocol/overlap-state.ts'
 import {
   APPLIED_CONFIG,
   CONFIG_COPY,
@@ -90,8 +91,8 @@ export async function moveSocket(
 
 /** The old process of an overlapping restart still has the old addresses. It stops once its file is gone. */
 async function endPredecessor(host: ServiceHost): Promise<void> {
-  const pid = Number.parseInt(`${await host.readFile(PREDECESSOR_FILE)}`, 10)
-  if (!(pid > 0)) return
+  const { pid, state } = decodeOverlap(`${await host.readFile(PREDECESSOR_FILE)}`) ?? {}
+  if (pid === undefined || state === 'running') return
   await host.remove(PREDECESSOR_FILE)
   for (let left = STOP_MS / POLL_MS; left > 0 && (await host.isProcessOf(pid, SERVICE)); left--)
     await sleep(host.io.timers, POLL_MS)

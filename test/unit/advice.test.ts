@@ -50,7 +50,7 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
 
 /** Shell scripts, and constants of the wire and disk formats. */
 const NO_MESSAGES =
-  /^bin\/store\/completion\/scripts|^src\/(auth\/cluster-keys|protocol\/cluster\/tunnel)/
+  /^bin\/store\/completion\/scripts|^src\/(io\/stand-in|auth\/cluster-keys|protocol\/cluster\/tunnel)/
 /** A single word is an argument for a program. The other string is the header of a file. */
 const NO_MESSAGE = /^\S*$|^raftcached copy 1$/
 

@@ -120,6 +120,7 @@ async function serve(
   assertHttpPort(flags, listen)
   const predecessor = Predecessor.find(logger)
   const start = { directory, hasPredecessor: predecessor !== null }
+  if (startWatch) startWatch.hasPredecessor = start.hasPredecessor
   const role = await serveRoleOf(flags, listen, client, logger, start)
   const startedEmptyIn = isLocalService ? await watchEmptyStart(io.disk, logger, directory) : null
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
@@ -160,7 +161,8 @@ async function serve(
         // The private server of a join inherits nothing, and leaves the stored connections to its successor.
         if (inherited) restart = new Restart(logger, flags.maxConnections)
         const persistsSessions = role.standalone?.persistsSessions === true
-        const preloaded = await predecessor?.succeed(directory, persistsSessions)
+        const mayRelay = isClustered(flags) && !flags.join
+        const preloaded = await predecessor?.succeed({ directory, persistsSessions, mayRelay })
         // A script may start the listed servers one after another.
         const onLate = (): void => {
           if (!flags.peers) return
@@ -177,7 +179,7 @@ async function serve(
         return { ...found, preloaded }
       },
       aroundStop: (stopping, stop) => restart?.stop(stopping, stop) ?? stop(),
-      beforeReady: (started) => {
+      beforeReady: async (started) => {
         closeInherited()
         if (startedEmptyIn) started.reports.startedEmptyIn = startedEmptyIn
         started.reports.settingWarnings = () => {
@@ -187,6 +189,7 @@ async function serve(
         }
         publishPid()
         if (isLocalService) publishAddress(logger, path ?? client)
+        await restart?.enableOverlap(predecessor)
       },
     },
   )

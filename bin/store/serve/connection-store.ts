@@ -43,14 +43,18 @@ function removeStored(): Promise<void> {
   return exitOf(notify(['FDSTOREREMOVE=1', `FDNAME=${CONNECTION_NAME}`], 0))
 }
 
+export function hasConnectionStore(): boolean {
+  return Number(process.env.FDSTORE) > 0
+}
+
 /** @returns null if connections cannot survive this restart. */
 export async function openQueues(
   openCount: number,
   connectionsMax: number,
 ): Promise<QueueWriter | null> {
+  if (!hasConnectionStore()) return null
   const wantedCount = Math.ceil(Math.min(connectionsMax, openCount + GROWTH_COUNT) / QUEUE_LENGTH)
   const count = Math.min(wantedCount, QUEUES_MAX, Number(process.env.FDSTORE))
-  if (!(count > 0)) return null
   const earlier = removal
   removal = null
   await earlier

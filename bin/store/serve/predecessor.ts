@@ -1,35 +1,32 @@
-/**
- * The file by which the two processes of an overlapping restart find each other, and the new process's
- * side of that restart. restart.ts has the old process's side.
- *
- * The file has the old process's ID, and then one word per line. The old process touches the file
- * regularly, and stops if the file disappears.
- */
+/** The new process's side of an overlapping restart. overlap-state.ts has the states. */
 import fs from 'node:fs'
 import { sleep } from '../../../src/io/io.ts'
 import { prepareLocking } from '../../../src/io/lock.ts'
 import type { Logger } from '../../../src/io/logger.ts'
 import { PREDECESSOR_FILE } from '../../../src/options/service-paths.ts'
+import { decodeOverlap, type OverlapRecord, TOUCH_MS } from '../../../src/protocol/overlap-state.ts'
 import { type Preloaded, preload } from '../../../src/server/replica/preload.ts'
 import { io, readOrEmpty } from '../../lib/io.ts'
 import { isLocalService } from '../../lib/local-service.ts'
+import { isInThisUnit } from './unit-processes.ts'
 
-export const PREDECESSOR_WORDS = {
-  /** The snapshot is current, and fits in memory a second time. */
-  preload: 'preload',
-  /** The old process has closed its ports, and has unlocked the data directory. */
-  released: 'released',
-} as const
-export const TOUCH_MS = 200
 /** An old process that has not touched the file for this long is killed, which loses no acknowledged write. */
 const FROZEN_MS = 3_000
 const POLL_MS = 2
 /** After this long, the start goes on, and fails if the directory is still locked. */
 const RELEASE_MS = 30_000
 
+interface Start {
+  readonly directory: string
+  readonly persistsSessions: boolean
+  /** Whether other members can serve the clients while this process loads its data. */
+  readonly mayRelay: boolean
+}
+
 export class Predecessor {
   readonly #pid: number
   readonly #logger: Logger
+  readonly #ended = new AbortController()
 
   private constructor(pid: number, logger: Logger) {
     this.#pid = pid
@@ -38,10 +35,10 @@ export class Predecessor {
 
   /** @returns null unless the previous process of this unit still runs. */
   static find(logger: Logger): Predecessor | null {
-    const pid = isLocalService ? Number.parseInt(readOrEmpty(PREDECESSOR_FILE), 10) : 0
-    if (!(pid > 0) || pid === process.pid || !isInThisUnit(pid)) return null
+    const pid = isLocalService ? readRecord()?.pid : undefined
+    if (pid === undefined || pid === process.pid || !isInThisUnit(pid)) return null
     const predecessor = new Predecessor(pid, logger)
-    void predecessor.#killIfFrozen()
+    void predecessor.#killIfFrozen().then(() => predecessor.#ended.abort())
     return predecessor
   }
 
@@ -49,27 +46,33 @@ export class Predecessor {
    * Prepares the start, and then makes the old process stop.
    * Resolves once this process can lock the directory and open the ports.
    */
-  async succeed(directory: string, persistsSessions: boolean): Promise<Preloaded | undefined> {
-    const isOffered = this.#has(PREDECESSOR_WORDS.preload)
+  async succeed({ directory, persistsSessions, mayRelay }: Start): Promise<Preloaded | undefined> {
+    // If the old process dies, nobody serves during the rest of a preload.
+    const signal = mayRelay ? this.#ended.signal : undefined
     // The start itself reports a snapshot that cannot be read.
-    const preloaded = isOffered
-      ? await preload(io, directory, persistsSessions).catch(() => undefined)
-      : undefined
+    const preloaded =
+      readRecord()?.state === 'preload'
+        ? await preload(io, directory, persistsSessions, signal).catch(() => undefined)
+        : undefined
     await prepareLocking()
-    await this.#relieve()
+    this.#signal('SIGTERM')
+    await this.#awaitExitOr(() => readRecord()?.state === 'released')
     return preloaded
   }
 
-  async #relieve(): Promise<void> {
+  awaitExit(): Promise<void> {
+    return this.#awaitExitOr(() => false)
+  }
+
+  async #awaitExitOr(isEnough: () => boolean): Promise<void> {
     const endMs = io.clock.monotonicMs() + RELEASE_MS
-    this.#signal('SIGTERM')
-    while (isInThisUnit(this.#pid) && !this.#has(PREDECESSOR_WORDS.released)) {
+    while (isInThisUnit(this.#pid) && !isEnough()) {
       if (io.clock.monotonicMs() >= endMs) return this.#signal('SIGKILL')
       await sleep(io.timers, POLL_MS)
     }
   }
 
-  /** systemd no longer watches the old process. Polls are counted, so a pause of both processes kills none. */
+  /** Resolves once the old process has ended. Polls are counted, so a pause of both processes kills none. */
   async #killIfFrozen(): Promise<void> {
     let touchedMs: number | undefined
     for (let silentMs = 0; silentMs < FROZEN_MS; silentMs += TOUCH_MS) {
@@ -83,10 +86,6 @@ export class Predecessor {
     this.#signal('SIGKILL')
   }
 
-  #has(word: string): boolean {
-    return readOrEmpty(PREDECESSOR_FILE).split('\n').includes(word)
-  }
-
   #signal(signal: NodeJS.Signals): void {
     try {
       if (isInThisUnit(this.#pid)) process.kill(this.#pid, signal)
@@ -96,10 +95,6 @@ export class Predecessor {
   }
 }
 
-/** The ID of a process that was killed may belong to another process by now. */
-function isInThisUnit(pid: number): boolean {
-  const groupOf = (name: number | 'self'): string | undefined =>
-    /^0::.*/m.exec(readOrEmpty(`/proc/${name}/cgroup`))?.[0]
-  const group = groupOf(pid)
-  return group !== undefined && group === groupOf('self')
+function readRecord(): OverlapRecord | null {
+  return decodeOverlap(readOrEmpty(PREDECESSOR_FILE))
 }

@@ -1,144 +1,161 @@
 /**
  * The old process's side of `systemctl restart`. It always passes its connections on. If it may, it also
- * resigns as the unit's main process, and serves until the new process has loaded its code and its data.
- * See docs/internals/design/restarts.md.
+ * dismisses its stand-in, and serves until the new process has loaded its code and its data.
+ * overlap-state.ts has the states.
  */
-import { spawn } from 'node:child_process'
 import fs from 'node:fs'
 import { explain } from '../../../src/admin/explain.ts'
 import { stopInheriting } from '../../../src/io/inherited-connections.ts'
+import { sleep } from '../../../src/io/io.ts'
 import type { Logger } from '../../../src/io/logger.ts'
+import { appointStandIn, type StandIn } from '../../../src/io/stand-in.ts'
 import { PREDECESSOR_FILE } from '../../../src/options/service-paths.ts'
-import { MIB } from '../../../src/protocol/bytes.ts'
-import { PEAK_BASE_BYTES } from '../../../src/server/limits/peak-memory.ts'
+import { JOURNAL_FILE } from '../../../src/procedures/names.ts'
+import { encodeRunning, encodeState, TOUCH_MS } from '../../../src/protocol/overlap-state.ts'
 import type { Server } from '../../../src/server/server.ts'
 import { io, spareMemoryBytes } from '../../lib/io.ts'
 import { isLocalService } from '../../lib/local-service.ts'
-import { openQueues } from './connection-store.ts'
-import { PREDECESSOR_WORDS, TOUCH_MS } from './predecessor.ts'
+import { whatIsUnfinished } from '../../lib/stopped-service.ts'
+import { hasConnectionStore, openQueues } from './connection-store.ts'
+import { prepareOverlap } from './overlap-plan.ts'
+import type { Predecessor } from './predecessor.ts'
+import { isRestartCancelled } from './unit-processes.ts'
 
 /** The unit's `RestartKillSignal=`. Every release stops gracefully on this signal. */
 const RESTART_SIGNAL = 'SIGINT'
-/**
- * The unit sends this signal before a restart that may overlap, and again once systemd has let this process
- * go. Older releases ignore the signal, and their units, which would kill this process, do not send it.
- */
+/** The unit sends this signal before a stop. Units before version 0.8, which permit no overlap, do not. */
 const OVERLAP_SIGNAL = 'SIGURG'
-/** How long to wait for that second signal. An older systemd ignores the resignation. */
-const RESIGN_MS = 5_000
 /** How long to wait for the new process, plus a multiple of the time that the snapshot has taken. */
 const SUCCESSOR = { ms: 60_000, snapshotFactor: 3 } as const
 /** A disk that fills or stalls would hold the snapshot until systemd's timeout. */
 const SNAPSHOT_MS = 120_000
 const SLOW_SNAPSHOT = 'the snapshot has not been written in time'
-/** The memory of loaded items, relative to their size. */
-const LOADED_FACTOR = 1.3
 
 export class Restart {
   readonly #logger: Logger
   readonly #connectionsMax: number
-  #overlapSignalCount = 0
+  #standIn: Promise<StandIn> | null = null
   #isRestart = false
-  #hasResigned = false
+  #mayOverlap = false
+  #isStopping = false
+  #isOverlapping = false
   /** Resolves when the new process, or a stop of the unit, ends the overlap. */
   readonly #terminated: Promise<unknown>
 
   constructor(logger: Logger, connectionsMax: number) {
     this.#logger = logger
     this.#connectionsMax = connectionsMax
-    process.on(OVERLAP_SIGNAL, () => this.#overlapSignalCount++)
+    process.on(OVERLAP_SIGNAL, () => {
+      this.#mayOverlap = true
+    })
     process.prependListener(RESTART_SIGNAL, () => {
       this.#isRestart = true
     })
     this.#terminated = new Promise((resolve) => process.once('SIGTERM', resolve))
   }
 
+  /** Lets the next restart overlap. Await it before systemd learns that the server is ready. */
+  async enableOverlap(predecessor: Predecessor | null): Promise<void> {
+    if (!isLocalService || !hasConnectionStore()) return
+    await predecessor?.awaitExit() // the file names only one process
+    if (this.#isStopping) return
+    this.#standIn = recordAndAppoint()
+    await this.#standIn.catch(() => {}) // the restart reports the failure
+  }
+
   /** @param stop Stops the server and its other ports. */
   async stop(server: Server, stop: () => Promise<void>): Promise<void> {
+    this.#isStopping = true
+    // A late stand-in would take the place of the next process.
+    await this.#standIn?.catch(() => {})
     const mayRestart = this.#isRestart && server.isListening
     const queues = mayRestart
       ? await openQueues(server.connectionCount, this.#connectionsMax)
       : null
     if (!queues) return stop()
     server.keepsConnections = true
-    if (this.#overlapSignalCount > 0 && isLocalService) {
-      await this.#overlap(server).catch((error) => {
-        this.#logger.warn({}, `clients wait during this whole restart, because ${explain(error)}`)
-      })
-    }
+    await this.#overlap(server).catch((error) => {
+      this.#logger.warn({}, `clients wait during this whole restart, because ${explain(error)}`)
+    })
     stopInheriting()
     await stop()
     // An abandoned start keeps the lock until the exit.
-    if (this.#hasResigned && server.hasUnlocked) announceRelease()
+    if (this.#isOverlapping && server.hasUnlocked) announceRelease()
     queues.send(server.keptConnections)
   }
 
   /** Resolves when this process has to stop. @throws Error if the two processes cannot overlap. */
   async #overlap(server: Server): Promise<void> {
     const { replica, willRelay } = server
-    if (!replica) return
-    assertMemory(PEAK_BASE_BYTES + (willRelay ? 0 : LOADED_FACTOR * replica.machine.items.bytes))
-    // Clients wait for an election too, so that must not add to the pause of the handover.
-    await replica.admin.transferLeadership()
+    const standIn = this.#mayOverlap && (await this.#standIn)
+    if (!replica || !standIn) return
+    await assertNoProcedure()
     const startMs = io.clock.monotonicMs()
-    if (!willRelay)
-      await Promise.race([replica.checkpoint(), failAfter(SNAPSHOT_MS, SLOW_SNAPSHOT)])
+    const state = await prepareOverlap({
+      itemBytes: replica.machine.items.bytes,
+      spareBytes: spareMemoryBytes(),
+      willRelay,
+      transferLeadership: () => replica.admin.transferLeadership(),
+      writeSnapshot: () =>
+        Promise.race([replica.checkpoint(), failAfter(SNAPSHOT_MS, SLOW_SNAPSHOT)]),
+    })
     const waitMs = SUCCESSOR.ms + SUCCESSOR.snapshotFactor * (io.clock.monotonicMs() - startMs)
-    const words = willRelay ? [] : [PREDECESSOR_WORDS.preload]
-    fs.writeFileSync(PREDECESSOR_FILE, `${[process.pid, ...words].join('\n')}\n`)
-    this.#hasResigned = true
+    // Writing a missing file would not name this process, which nobody could end then.
+    fs.accessSync(PREDECESSOR_FILE)
+    fs.appendFileSync(PREDECESSOR_FILE, encodeState(state))
+    this.#isOverlapping = true
+    standIn.dismiss()
     this.#logger.info(
       {},
       'restarting: serving until the new process is ready, which is why systemd reports a left-over process',
     )
     const late = failAfter(waitMs, 'the new process has not become ready in time')
-    await Promise.race([this.#terminated, this.#resign(), late])
+    await Promise.race([this.#terminated, touchFile(), this.#awaitCancellation(server), late])
     replica.skipLastFiles()
   }
 
-  /** Resolves if the file disappears. @throws Error if systemd ignores the resignation. */
-  #resign(): Promise<void> {
-    const signalCount = this.#overlapSignalCount
-    return new Promise((resolve, reject) => {
-      // An orphan names itself as the main process and exits, so systemd takes the service for stopped.
-      spawn('setsid', ['--fork', 'systemd-notify', '--pid=self'], { stdio: 'ignore' }).on(
-        'error',
-        reject,
-      )
-      setTimeout(() => {
-        if (this.#overlapSignalCount === signalCount)
-          reject(new Error('this version of systemd does not let two processes overlap'))
-      }, RESIGN_MS)
-      setInterval(() => touchFile() || resolve(), TOUCH_MS)
-    })
+  async #awaitCancellation(server: Server): Promise<void> {
+    do await sleep(io.timers, TOUCH_MS)
+    while (!server.isStopped && !(await isRestartCancelled()))
+    if (server.isStopped) return
+    this.#logger.info({}, 'stopping, because the restart has been cancelled')
+    // No process would read the queues.
+    server.keepsConnections = false
   }
+}
+
+async function recordAndAppoint(): Promise<StandIn> {
+  fs.writeFileSync(PREDECESSOR_FILE, encodeRunning(process.pid))
+  return appointStandIn()
+}
+
+/** A takeover, an invite, a join and a leave rely on a stop that ends the server. */
+async function assertNoProcedure(): Promise<void> {
+  if (!fs.existsSync(JOURNAL_FILE)) return
+  const what = (await whatIsUnfinished(io.disk)) ?? 'it is damaged: remove the file'
+  throw new Error(`${JOURNAL_FILE} exists, and ${what}`)
 }
 
 function failAfter(ms: number, why: string): Promise<never> {
   return new Promise((_, reject) => setTimeout(() => reject(new Error(why)), ms))
 }
 
-function assertMemory(neededBytes: number): void {
-  const spareBytes = spareMemoryBytes()
-  if (neededBytes <= spareBytes) return
-  throw new Error(
-    `a second process would need ${Math.ceil(neededBytes / MIB)} MiB of memory, and only ${Math.floor(spareBytes / MIB)} MiB are free`,
-  )
-}
-
-/** Does not use the thread pool, which a stalled disk may occupy. @returns false if the file is gone. */
-function touchFile(): boolean {
-  try {
-    fs.utimesSync(PREDECESSOR_FILE, new Date(), new Date())
-    return true
-  } catch {
-    return false
-  }
+/** Does not use the thread pool, which a stalled disk may occupy. Resolves once the file is gone. */
+function touchFile(): Promise<void> {
+  return new Promise((resolve) => {
+    setInterval(() => {
+      try {
+        fs.utimesSync(PREDECESSOR_FILE, new Date(), new Date())
+      } catch {
+        resolve()
+      }
+    }, TOUCH_MS)
+  })
 }
 
 function announceRelease(): void {
   try {
-    fs.appendFileSync(PREDECESSOR_FILE, `${PREDECESSOR_WORDS.released}\n`)
+    fs.appendFileSync(PREDECESSOR_FILE, encodeState('released'))
   } catch {
     // The new process waits for the exit instead.
   }

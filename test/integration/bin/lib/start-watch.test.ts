@@ -5,6 +5,7 @@ import { io } from '../../../../bin/lib/io.ts'
 import { isOnlyStandalone } from '../../../../bin/lib/standalone.ts'
 import { StartWatch } from '../../../../bin/lib/start-watch.ts'
 import { sleep } from '../../../../src/io/io.ts'
+import { eventually } from '../../../support/eventually.ts'
 import { freePorts } from '../../../support/ports.ts'
 
 vi.mock('../../../../bin/lib/failed-starts.ts')
@@ -31,6 +32,25 @@ test('a stalled change on the disk refuses the clients, but a slow read does not
   now.mockReturnValue(60_000 + watch.timeoutMs)
   await vi.waitFor(() => expect(refuse).toHaveBeenCalledWith(expect.stringContaining('stalled')))
 })
+
+test.each([false, true])(
+  'a slow beginning counts as a wait, unless the previous process has served (%s)',
+  async (hasPredecessor) => {
+    const uptime = vi.spyOn(process, 'uptime').mockReturnValue(60)
+    const watch = Object.assign(new StartWatch({ addresses: [], path: undefined }), {
+      hasPredecessor,
+    })
+    const refuse = vi.spyOn(watch.sockets, 'refuse')
+    onTestFinished(() => {
+      watch.started()
+      uptime.mockRestore()
+    })
+    const whyWaiting = vi.fn(() => 'it waits for the leader')
+    void watch.watch(whyWaiting)
+    await eventually('a poll', () => whyWaiting.mock.calls.length > 0)
+    expect(refuse.mock.calls.length > 0).toBe(!hasPredecessor)
+  },
+)
 
 test('a command without an address finds a server that is between two attempts', async () => {
   const host = '127.0.0.1'
