@@ -18,6 +18,19 @@ export interface System {
 
 export const DEBIAN_12: System = { name: 'debian-12', suite: 'bookworm' }
 export const DEBIAN_13: System = { name: 'debian-13', suite: 'trixie' }
+/** Restarts as systemd 255 of Ubuntu 24.04 does. */
+export const DEBIAN_12_BACKPORTS: System = {
+  name: 'debian-12-backports',
+  suite: 'bookworm',
+  script: `sed -n '1s/ bookworm / bookworm-backports /p' /etc/apt/sources.list >/etc/apt/sources.list.d/backports.list
+    apt-get -qq update; apt-get -qq install -t bookworm-backports systemd systemd-sysv; apt-get clean
+    systemctl --version | grep -q '^systemd 254 '`,
+}
+/** The systems on which restarts overlap, by the version of systemd. */
+export const OVERLAPPING = [
+  ['254', DEBIAN_12_BACKPORTS],
+  ['257', DEBIAN_13],
+] as const
 
 export const execute = promisify(execFile)
 

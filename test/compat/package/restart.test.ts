@@ -1,11 +1,12 @@
 /** An undisturbed overlapping restart, on a machine with systemd and the .deb. CI runs this. */
 import { describe, expect, test } from 'vitest'
-import { canBootWith, DEBIAN_13 } from './debian.ts'
+import { canBootWith, OVERLAPPING, type System } from './debian.ts'
 import { expectExact, FUNCTIONS } from './exact-counter.ts'
 import { useFleet } from './fleet.ts'
 
-describe.skipIf(!canBootWith('systemd-nspawn'))('on Debian 13', { timeout: 900_000 }, () => {
-  const boot = useFleet([], DEBIAN_13)
+const each = describe.skipIf(!canBootWith('systemd-nspawn')).each(OVERLAPPING)
+each('on systemd %s', { timeout: 900_000 }, (_: string, system: System) => {
+  const boot = useFleet([], system)
   const bootServer = async () => {
     const machine = await boot()
     await machine.run('raftcached takeover --yes')
@@ -17,6 +18,7 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('on Debian 13', { timeout: 900_0
     await expectExact(machine, 'systemctl restart memcached', 0)
     const log = await machine.run('journalctl --unit raftcached-serve')
     expect(log).toContain('restarting: serving until')
+    expect(log).not.toContain('clients wait')
     await machine.expectSessions('raftcached', [machine])
   })
 
