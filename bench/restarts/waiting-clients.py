@@ -1,18 +1,25 @@
-"""`fill COUNT` stores sessions. `restart CONNECTIONS` restarts the service under paced clients, and prints JSON."""
+"""
+`fill COUNT` stores sessions, and `cache MIB` stores pages. `restart CONNECTIONS COMMAND` runs a shell command under
+paced clients, and prints JSON. The clients log in if $LOGIN has a name and a password, and use TLS if $TLS names a certificate.
+"""
 import asyncio
 import hashlib
 import json
+import os
 import random
 import resource
+import ssl
 import sys
 import time
 from pathlib import Path
 
 ACTIVE = 50
 PROCESSES = Path("/sys/fs/cgroup/system.slice/raftcached-serve.service/cgroup.procs")
+LOGIN = os.environ.get("LOGIN", "").encode()
+TLS = ssl.create_default_context(cafile=os.environ["TLS"]) if "TLS" in os.environ else None
 waits = []
 sizes = []
-# The errors that have ended active clients.
+# The errors after which a client has connected again.
 failures = []
 
 
@@ -20,8 +27,12 @@ def key_of(number):
     return hashlib.md5(b"%d" % number).hexdigest().encode()
 
 
-def connect():
-    return asyncio.open_connection("127.0.0.1", 11211)
+async def connect():
+    reader, writer = await asyncio.open_connection("127.0.0.1", 11211, ssl=TLS)
+    if LOGIN:
+        writer.write(b"set auth 0 0 %d\r\n%s\r\n" % (len(LOGIN), LOGIN))
+        await expect(reader, b"STORED\r\n")
+    return [reader, writer]
 
 
 async def expect(reader, reply):
@@ -31,9 +42,9 @@ async def expect(reader, reply):
     assert line == reply, line
 
 
-async def store(link, keys):
+async def store(link, keys, size=500):
     reader, writer = link
-    writer.write(b"".join(b"set %s 0 36000 500\r\n%s\r\n" % (key, b"s" * 500) for key in keys))
+    writer.write(b"".join(b"set %s 0 36000 %d\r\n%s\r\n" % (key, size, b"s" * size) for key in keys))
     for _ in keys:
         await expect(reader, b"STORED\r\n")
 
@@ -47,9 +58,23 @@ async def use(link):
     await expect(reader, b"HD\r\n")
 
 
+async def use_or_reconnect(link):
+    """The wait includes the new connection, with its handshake and its login."""
+    try:
+        await use(link)
+    except (ConnectionError, ssl.SSLError) as error:
+        failures.append(error)
+        link[:] = await connect()
+        await use(link)
+
+
 async def use_new_connection():
-    link = await connect()
-    await use(link)
+    try:
+        link = await connect()
+    except (ConnectionError, ssl.SSLError) as error:
+        failures.append(error)
+        link = await connect()
+    await use_or_reconnect(link)
     link[1].close()
 
 
@@ -59,8 +84,6 @@ async def repeat(request, pause):
         began = time.monotonic()
         try:
             await request()
-        except ConnectionError as error:
-            return failures.append(error)
         finally:
             waits.append(time.monotonic() - began)
 
@@ -83,15 +106,21 @@ async def fill(count):
         await store(link, [key_of(number) for number in range(first, first + 1000)])
 
 
-async def restart(count):
+async def cache(mib):
+    link = await connect()
+    for batch in range(mib):
+        await store(link, [b"page:%d:%d" % (batch, at) for at in range(1024)], 1024)
+
+
+async def restart(count, command):
     links = [await connect() for _ in range(count)]
     await asyncio.gather(*map(use, links))
     random.shuffle(links)
-    requests = [repeat(lambda link=link: use(link), 0.2) for link in links[:ACTIVE]]
+    requests = [repeat(lambda link=link: use_or_reconnect(link), 0.2) for link in links[:ACTIVE]]
     clients = asyncio.gather(*requests, repeat(use_new_connection, 0.02), sample_memory())
     await asyncio.sleep(2)
     waits.clear()
-    process = await asyncio.create_subprocess_exec("systemctl", "restart", "memcached")
+    process = await asyncio.create_subprocess_shell(command)
     assert await process.wait() == 0
     await asyncio.sleep(2)
     assert not clients.done(), clients.exception()
@@ -103,4 +132,4 @@ async def restart(count):
 
 
 resource.setrlimit(resource.RLIMIT_NOFILE, (8192, 8192))
-asyncio.run({"fill": fill, "restart": restart}[sys.argv[1]](int(sys.argv[2])))
+asyncio.run({"fill": fill, "cache": cache, "restart": restart}[sys.argv[1]](int(sys.argv[2]), *sys.argv[3:]))
