@@ -22,7 +22,7 @@ const NODE_OPTIONS = ['idle: 6_000,', 'retry: 1,', 'failures: 1_000_000,']
 const FIXED_TIMEOUTS = { PHP: 5, CodeIgniter: 5, 'LemonLDAP::NG': 1 }
 
 const PLANNED_RESTARTS =
-  'From Debian 13 on, systemctl restart and package upgrades need no client setting.'
+  'From Debian 13 and Ubuntu 24.04 on, systemctl restart and package upgrades need no client setting.'
 
 export const CLIENT_SETTINGS: readonly ClientSettings[] = [
   {
