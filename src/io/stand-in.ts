@@ -1,7 +1,7 @@
 /**
  * A shell that takes the server's place as the unit's main process. It passes signals on, and exits with the
- * server's status. systemd starts the next process only after the main process has exited, so in an
- * overlapping restart the stand-in exits first.
+ * server's status, or by SIGKILL if any signal has ended the server. systemd starts the next process only
+ * after the main process has exited, so in an overlapping restart the stand-in exits first.
  *
  * The server appoints its stand-in during the start, because systemd 254 and 255 accept no other main
  * process from a stopping service.
@@ -15,9 +15,9 @@ import type { Socket } from 'node:net'
  */
 const SCRIPT = `read -r word <&3 && [ "$word" = begin ] || exit
 signals='HUP INT TERM URG USR1'
-trap '' $signals
+trap '' $signals PIPE
 (read -r status; read -r _; exit "\${status:-137}") <&3 4>&- &
-for signal in $signals; do trap "woken=1; kill -$signal $1; kill -CONT $1" $signal; done
+for signal in $signals; do trap "woken=1; kill -$signal $1; kill -CONT $1 $!" $signal; done
 systemd-notify --pid=$$ 4>&- || exit
 echo >&4
 while woken=; wait $!; status=$?; [ "$woken" ] && [ $status -gt 128 ]; do :; done

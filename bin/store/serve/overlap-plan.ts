@@ -1,4 +1,5 @@
 /** Prepares the old process for an overlap, and chooses how the new process gets its data. */
+import { explain } from '../../../src/admin/explain.ts'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { PEAK_BASE_BYTES } from '../../../src/server/limits/peak-memory.ts'
 
@@ -10,6 +11,7 @@ export interface OldProcess {
   readonly spareBytes: number
   /** Whether the other members are likely to serve the clients during the next start. */
   readonly willRelay: boolean
+  readonly onRelay: (why: string) => void
   readonly transferLeadership: () => Promise<void>
   /** @throws Error if the snapshot cannot be written in time. */
   readonly writeSnapshot: () => Promise<void>
@@ -30,12 +32,16 @@ export async function prepareOverlap(old: OldProcess): Promise<'preload' | 'rela
   }
   // Clients wait for an election too, so that must not add to the pause of the handover.
   await old.transferLeadership()
-  if (preloadBytes > spareBytes) return 'relay'
+  if (preloadBytes > spareBytes) {
+    old.onRelay('a second copy of the items does not fit in memory')
+    return 'relay'
+  }
   try {
     await old.writeSnapshot()
     return 'preload'
   } catch (error) {
-    if (willRelay) return 'relay'
-    throw error
+    if (!willRelay) throw error
+    old.onRelay(explain(error))
+    return 'relay'
   }
 }

@@ -95,6 +95,11 @@ export class Restart {
       itemBytes: replica.machine.items.bytes,
       spareBytes: spareMemoryBytes(),
       willRelay,
+      onRelay: (why) =>
+        this.#logger.warn(
+          {},
+          `other members have to serve the clients during this restart, because ${why}`,
+        ),
       transferLeadership: () => replica.admin.transferLeadership(),
       writeSnapshot: () =>
         Promise.race([replica.checkpoint(), failAfter(SNAPSHOT_MS, SLOW_SNAPSHOT)]),

@@ -2,7 +2,7 @@
  * The stand-in of a small server, without systemd. A script takes the place of systemd-notify, and another
  * that of setsid. The second is the stand-in's parent, and so learns its exit status.
  */
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -48,6 +48,7 @@ async function start(notify = 'echo ${1#--pid=} >pid') {
     nextLine,
     firstLine: await nextLine(),
     signal: (name: string) => process.kill(Number(read('pid')), name),
+    subshell: () => Number(execFileSync('pgrep', ['-P', read('pid').trim(), '-x', 'sh'])),
     status: () => eventually('the exit of the stand-in', () => read('status')),
   }
 }
@@ -61,6 +62,23 @@ test('signals reach the server, even a frozen one, and its status comes back', a
   }
   server.stdin.write('process.exit(78)')
   expect(await status()).toBe('78')
+})
+
+test('a stop ends the stand-in although all processes were frozen', async () => {
+  const { server, nextLine, signal, subshell, status } = await start()
+  server.kill('SIGSTOP')
+  process.kill(subshell(), 'SIGSTOP')
+  signal('SIGTERM')
+  expect(await nextLine()).toBe('SIGTERM')
+  server.stdin.write('process.exit(0)')
+  expect(await status()).toBe('0')
+})
+
+test('SIGPIPE ends neither the stand-in nor its server', async () => {
+  const { nextLine, signal } = await start()
+  signal('SIGPIPE')
+  signal('SIGHUP')
+  expect(await nextLine()).toBe('SIGHUP')
 })
 
 test('a killed server kills its stand-in', async () => {
