@@ -3,6 +3,7 @@
 # The image with its tag. Only a published chart has a default.
 image: ''
 imagePullSecrets: []
+# global.imageRegistry replaces the registry in image, and global.imagePullSecrets adds to this list.
 
 # 3 pods survive one failure, and 5 survive two.
 replicas: 3
@@ -20,6 +21,8 @@ exceptSuffix: []
 
 # Further options of raftcached serve, such as [-c, '4096'].
 extraArgs: []
+# Further variables of the servers, such as [{ name: TZ, value: Europe/Paris }].
+extraEnvVars: []
 
 # Each pod's volume. Allow four times the memory. Kubernetes refuses later changes of these values.
 storage:
@@ -45,8 +48,36 @@ scheduling:
   tolerations: []
   priorityClassName: ''
 
-# Set this to null on OpenShift, which assigns the IDs.
+# The servers' affinity, in addition to onePerNode. Its nodeAffinity applies to all pods.
+affinity: {}
+# These replace the preference for different zones. Without a labelSelector, a constraint counts the servers.
+topologySpreadConstraints: []
+
+# These replace the servers' requests and limits, which follow from memory and scheduling.cpu.
+# A CPU limit is also the default for the backups and the hooks.
+resources: {}
+
+# For all pods. The labels app.kubernetes.io/name, instance and component select the pods, and cannot be changed.
+podLabels: {}
+podAnnotations: {}
+# For all objects, including the pods and the hooks' Jobs.
+commonLabels: {}
+commonAnnotations: {}
+
+# Set this to false on OpenShift, which assigns the IDs.
 runAs: 1000
+
+# With OnDelete, an upgrade restarts no pod, and a pod gets the new values when you delete it.
+updateStrategy:
+  type: RollingUpdate
+
+# One Job checks the pods before an upgrade, on port 9150. Another adds to the lists afterwards, on port 11211.
+# Their pods opt out of Istio, Linkerd, Kuma and Consul, because a sidecar would keep a Job from ending.
+# If your mesh admits only its members, opt in here, and ask the mesh for a native sidecar.
+hooks:
+  podLabels: {}
+  podAnnotations: {}
+  resources: {}
 
 # Every pod serves /metrics on port 9150.
 metrics:
@@ -58,9 +89,12 @@ backups:
   enabled: false
   every: 1h
   keep: 24
+  # Also back up the cached keys.
+  withCache: false
   # Room for twice as many backups as are kept, because those of a lost cluster stay.
   size: 8Gi
   className: ''
+  resources: {}
 
-# The name of the Service and the pods, if not that of the release.
+# The name of the Service and the pods. The default is the release's name, or RELEASE-raftcached in a dependency.
 fullnameOverride: ''

@@ -1,18 +1,43 @@
 /** The chart as Helm renders it. pods.test.ts runs it. */
-import { rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { parse } from 'yaml'
 import { MIB } from '../../../src/protocol/bytes.ts'
 import { peakMemoryBytes } from '../../../src/server/limits/peak-memory.ts'
 import { commandPath, makeDirectory } from '../../support/processes.ts'
 import { execute } from '../package/debian.ts'
-import { EVERY_VALUE, hasHelm, helm, REQUIRED_VALUES, renderChart } from './helm.ts'
+import {
+  CHART,
+  EVERY_VALUE,
+  hasHelm,
+  helm,
+  REQUIRED_VALUES,
+  renderChart,
+  writeParent,
+} from './helm.ts'
 
-async function rendered(values: object) {
-  const objects = await renderChart({ ...REQUIRED_VALUES, ...values })
+async function rendered(values: object, flags: string[] = [], chart = CHART) {
+  const objects = await renderChart({ ...REQUIRED_VALUES, ...values }, flags, chart)
   const find = (wanted: string) => objects.find(({ kind }) => kind === wanted)
   const pod = find('StatefulSet').spec.template
-  return { find, pod, server: pod.spec.containers[0], kinds: objects.map(({ kind }) => kind) }
+  const [check, keep] = objects
+    .filter(({ kind }) => kind === 'Job')
+    .map(({ spec }) => spec.template)
+  const pods = objects.flatMap(({ spec }) => spec?.template ?? [])
+  return { objects, find, pod, pods, check, keep, server: pod.spec.containers[0] }
+}
+
+function temporaryDirectory(): string {
+  const directory = makeDirectory()
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  return directory
+}
+
+function renderedAsDependency(values: object) {
+  const parent = temporaryDirectory()
+  writeParent(parent, CHART, { ...REQUIRED_VALUES, ...values })
+  return rendered({}, [], parent)
 }
 
 describe.skipIf(!hasHelm())('the chart', () => {
@@ -23,8 +48,16 @@ describe.skipIf(!hasHelm())('the chart', () => {
   test.each([
     [{ image: '' }, 'set image'],
     [{ keep: [] }, 'set keep'],
-    [{ keep: 'session:' }, 'keep'],
-    [{ keep: ['a: b:'] }, 'keep'],
+    [{ keep: [''] }, 'set keep'],
+    [{ keep: ['a: b:'] }, 'of keep has a space or a comma'],
+    [{ keep: parse('- session:') }, 'entry of keep as {"session":null}: put the entry in quot'],
+    [{ keepId: parse('{hex:64}') }, 'put the entry in quotation marks'],
+    [{ keepId: ['app:'] }, 'is not a form'],
+    [{ replicas: null }, 'replicas is empty'],
+    [{ memory: null }, 'memory is empty'],
+    [{ runAs: 0 }, 'runAs'],
+    [{ runAs: true }, 'runAs'],
+    [{ extraEnvVars: [{ name: 'MEMCACHED_EXTRA_FLAGS' }] }, 'belongs to the chart'],
     [{ replicas: 2 }, 'replicas'],
     [{ replicas: 7 }, 'replicas'],
     [{ memory: '256Mi' }, 'memory'],
@@ -36,8 +69,7 @@ describe.skipIf(!hasHelm())('the chart', () => {
 
   test('gives the server valid options, and enough memory', async () => {
     const { find, server } = await rendered(EVERY_VALUE)
-    const directory = makeDirectory()
-    onTestFinished(() => rmSync(directory, { recursive: true }))
+    const directory = temporaryDirectory()
     for (const [name, value] of Object.entries<string>(find('Secret').data))
       writeFileSync(join(directory, name), Buffer.from(value, 'base64'), { mode: 0o600 })
     const args = server.args.map((arg: string) =>
@@ -47,7 +79,8 @@ describe.skipIf(!hasHelm())('the chart', () => {
       RAFTCACHED_PEERS: find('ConfigMap').data.peers,
       RAFTCACHED_AUTH_FILE: join(directory, 'users'),
     }
-    const command = [commandPath('store'), 'serve', '--check', ...args]
+    const lists = find('ConfigMap').data.lists.split(' ')
+    const command = [commandPath('store'), 'serve', '--check', ...lists, ...args]
     expect(await execute(process.execPath, command, { env })).toEqual({
       stdout: 'the options are valid\n',
       stderr: '',
@@ -57,25 +90,143 @@ describe.skipIf(!hasHelm())('the chart', () => {
     expect(limitBytes).toBeGreaterThan(peakMemoryBytes(EVERY_VALUE.memory * MIB))
   })
 
-  test('restarts no pod when it is scaled', async () => {
-    expect((await rendered({ replicas: 5 })).pod).toEqual((await rendered({})).pod)
+  test('restarts no pod for other replicas or lists, and tells its hook so', async () => {
+    const lists = { keep: ['a:'], keepId: ['{hex:64}'], except: ['a:b'], exceptSuffix: [':lock'] }
+    const [before, after] = [await rendered({}), await rendered({ replicas: 5, ...lists })]
+    expect(after.pod).toEqual(before.pod)
+    const { checksum } = before.find('ConfigMap').data
+    expect(after.check.spec.containers[0].env).toContainEqual({ name: 'CHECKSUM', value: checksum })
+    for (const change of [{ memory: 64 }, { updateStrategy: { type: 'OnDelete' } }])
+      expect((await rendered(change)).find('ConfigMap').data.checksum).not.toBe(checksum)
+  })
+
+  test('checks the lists before an upgrade stores them', async () => {
+    const { command, args } = (await rendered({ except: ['all', 'a:'] })).check.spec.containers[1]
+    const checking = execute(process.execPath, [commandPath('store'), ...command.slice(1), ...args])
+    await expect(checking).rejects.toThrow('cannot be combined')
+  })
+
+  test.each([
+    ['keepId={hex:64}', '--keep=session: --keep-id={hex:64}'],
+    ['keepId={hex:64,alnum:40}', '--keep=session: --keep-id={hex:64} --keep-id={alnum:40}'],
+    ['keepId=app:{hex:64}', '--keep=session: --keep-id=app:{hex:64}'],
+    ['keep=cart:,keepId={},except=', '--keep=cart:'],
+  ])('understands --set %s', async (setting, lists) => {
+    expect((await rendered({}, ['--set', setting])).find('ConfigMap').data.lists).toBe(lists)
+  })
+
+  // --reuse-values likewise omits the defaults that an earlier chart lacked.
+  test('takes the default of an empty value', async () => {
+    const { image, keep, replicas, memory, runAs, ...defaults } = parse(
+      readFileSync(join(CHART, 'values.yaml'), 'utf8'),
+    )
+    const emptied = (values: object) =>
+      Object.fromEntries(Object.keys(values).map((key) => [key, null]))
+    const sections = Object.entries<object>(defaults)
+      .filter(([, value]) => value.constructor === Object)
+      .map(([key, value]) => [key, emptied(value)])
+    const flags = ['--set=login.enabled=true,login.password=a,backups.enabled=true']
+    const withoutKey = async (values: object, flags: string[]) =>
+      JSON.stringify((await rendered(values, flags)).objects).replace(/"cluster.key":"[^"]*"/, '')
+    expect(await withoutKey(emptied(defaults), [])).toBe(await withoutKey({}, []))
+    expect(await withoutKey(Object.fromEntries(sections), flags)).toBe(await withoutKey({}, flags))
+  })
+
+  test('lets a pod serve without a login only if the login is off', async () => {
+    expect((await rendered({})).server.args).toContain('--allow-anonymous')
+    expect((await rendered(EVERY_VALUE)).server.args).not.toContain('--allow-anonymous')
+  })
+
+  test("gives a site's settings to every pod", async () => {
+    const { objects, pods } = await rendered(EVERY_VALUE)
+    expect(pods).toHaveLength(4)
+    for (const { metadata } of objects)
+      expect(metadata).toMatchObject({ labels: { owner: 'shop' }, annotations: { contact: 'ops' } })
+    for (const { metadata, spec } of pods) {
+      expect(metadata.labels).toMatchObject({ team: '12345678', owner: 'shop' })
+      expect(metadata.annotations).toMatchObject({ audited: 'true', contact: 'ops' })
+      expect(spec.imagePullSecrets).toEqual([{ name: 'mirror' }, { name: 'registry' }])
+      expect(spec.affinity.nodeAffinity).toEqual(EVERY_VALUE.affinity.nodeAffinity)
+      for (const { image, resources } of [...spec.containers, ...(spec.initContainers ?? [])])
+        expect([image, resources.limits.cpu]).toEqual(['mirror.example/raftcached:1', '2'])
+    }
+  })
+
+  test("adds a site's settings to its own", async () => {
+    const podLabels = { 'app.kubernetes.io/name': 'shop' }
+    const resources = { limits: { memory: '3Gi' } }
+    const { find, pod, server, keep } = await rendered({ ...EVERY_VALUE, podLabels, resources })
+    const { selector } = find('StatefulSet').spec
+    expect(pod.metadata.labels).toMatchObject(selector.matchLabels)
+    expect(
+      pod.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution,
+    ).toEqual([
+      { topologyKey: 'rack' },
+      { topologyKey: 'kubernetes.io/hostname', labelSelector: selector },
+    ])
+    expect(pod.spec.topologySpreadConstraints).toMatchObject([
+      { topologyKey: 'room', labelSelector: selector },
+    ])
+    expect(server.env).toContainEqual({ name: 'UV_THREADPOOL_SIZE', value: '8' })
+    expect(server.resources).toEqual({ ...resources, requests: { cpu: '1', memory: '3Gi' } })
+    expect(keep.spec.containers[0].resources).toEqual({
+      requests: { cpu: '10m', memory: '128Mi' },
+      limits: { memory: '256Mi' },
+    })
+    const [backup] = find('Deployment').spec.template.spec.containers
+    expect([backup.args.at(-1), backup.resources.limits.memory]).toEqual(['--with-cache', '1Gi'])
+  })
+
+  test.each([
+    ['raftcached:1', 'mirror.example/hub/raftcached:1'],
+    ['team/raftcached:1', 'mirror.example/hub/team/raftcached:1'],
+    ['localhost:5000/team/raftcached:1', 'mirror.example/hub/team/raftcached:1'],
+    ['mirror.example/hub/raftcached:1', 'mirror.example/hub/raftcached:1'],
+  ])('takes %s from the global registry', async (image, expected) => {
+    const { server } = await rendered({ image, global: { imageRegistry: 'mirror.example/hub' } })
+    expect(server.image).toBe(expected)
+  })
+
+  test("keeps a mesh's sidecar out of its hooks, unless they ask for it", async () => {
+    const [istio, linkerd] = ['sidecar.istio.io/inject', 'linkerd.io/inject']
+    const meshed = { podLabels: { [istio]: 'true' }, podAnnotations: { [linkerd]: 'enabled' } }
+    const injections = async (values: object) => {
+      const { pod, check, keep } = await rendered(values)
+      return [pod, check, keep].map(
+        ({ metadata }) => `${metadata.labels[istio]} ${metadata.annotations[linkerd]}`,
+      )
+    }
+    expect(await injections(meshed)).toEqual(['true enabled', 'false disabled', 'false disabled'])
+    expect(await injections({ ...meshed, hooks: meshed })).toEqual(Array(3).fill('true enabled'))
+  })
+
+  test("leaves the release's name to a parent chart", async () => {
+    const { objects, check } = await renderedAsDependency({})
+    for (const { metadata } of objects) expect(metadata.name).toMatch(/^sessions-raftcached/)
+    expect(check.spec.containers[0].env).toContainEqual({ name: 'FORMER_NAME', value: 'sessions' })
+    const { find } = await renderedAsDependency({ fullnameOverride: 'store' })
+    expect(find('StatefulSet').metadata.name).toBe('store')
   })
 
   test('renders the same objects every time with an existing Secret', async () => {
     const values = { ...EVERY_VALUE, existingSecret: 'mine' }
-    expect((await rendered(values)).kinds).not.toContain('Secret')
+    expect((await rendered(values)).find('Secret')).toBeUndefined()
     expect(await renderChart(values)).toEqual(await renderChart(values))
   })
 
   test('keeps Kubernetes and YAML from changing a prefix', async () => {
-    const { find, server } = await rendered({ keep: ['$(POD_IP):', '-a', '123', "it's"] })
-    expect(server.args).toEqual(expect.arrayContaining(['--keep=$$(POD_IP):', '--keep=-a']))
-    const [hook] = find('Job').spec.template.spec.containers
+    const { find, keep } = await rendered({ keep: ['$(POD_IP):', '-a', '123', "it's"] })
+    expect(find('ConfigMap').data.lists).toBe("--keep=$(POD_IP): --keep=-a --keep=123 --keep=it's")
+    const [hook] = keep.spec.containers
     expect([hook.command.at(-1), ...hook.args]).toEqual(['--', '$$(POD_IP):', '-a', '123', "it's"])
   })
 
   test('leaves the user to OpenShift', async () => {
-    const { pod } = await rendered({ runAs: null })
-    expect(pod.spec.securityContext).not.toHaveProperty('runAsUser')
+    // Helm ignores a null in the values of a parent chart.
+    for (const { pods } of [
+      await rendered({ runAs: null }),
+      await renderedAsDependency({ runAs: false }),
+    ])
+      expect(JSON.stringify(pods)).not.toMatch(/runAsUser|runAsGroup|"fsGroup"/)
   })
 })

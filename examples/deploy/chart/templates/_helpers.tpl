@@ -1,16 +1,24 @@
-{{- define "raftcached.name" -}}
-{{- $name := .Values.fullnameOverride | default .Release.Name }}
-{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,50}[a-z0-9])?$" $name) }}
-{{- fail (printf "%s cannot name a Service: set fullnameOverride to at most 52 small letters, digits and hyphens" $name) }}
-{{- end }}
-{{- $name }}
-{{- end }}
-
 {{/* The labels that select a component. The argument is a list of the root context and the component. */}}
 {{- define "raftcached.labels" -}}
 app.kubernetes.io/name: raftcached
 app.kubernetes.io/instance: {{ include "raftcached.name" (first .) | quote }}
 app.kubernetes.io/component: {{ last . }}
+{{- end }}
+
+{{/* An object's metadata. The argument has the root context, and may have a suffix for the name, labels and annotations. */}}
+{{- define "raftcached.metadata" -}}
+name: {{ print (include "raftcached.name" .root) (.suffix | default "") | quote }}
+namespace: {{ quote .root.Release.Namespace }}
+labels: {{ include "raftcached.texts" (list .root.Values.commonLabels .labels) }}
+annotations: {{ include "raftcached.texts" (list .root.Values.commonAnnotations .annotations) }}
+{{- end }}
+
+{{/* A pod's metadata. The argument is a list of the root context, the component, and its default annotations. */}}
+{{- define "raftcached.podMetadata" -}}
+{{- $values := (first .).Values }}
+{{- $selected := include "raftcached.labels" (initial .) | fromYaml -}}
+labels: {{ include "raftcached.texts" (list $values.commonLabels $values.podLabels $selected) }}
+annotations: {{ include "raftcached.texts" (list (last .) $values.commonAnnotations $values.podAnnotations) }}
 {{- end }}
 
 {{/* Kubernetes expands $(NAME) in arguments, and turns $$ into $. */}}
@@ -32,22 +40,43 @@ securityContext:
   fsGroup: {{ int . }}
   {{- end }}
   fsGroupChangePolicy: OnRootMismatch
-{{- with .Values.imagePullSecrets }}
-imagePullSecrets: {{ toJson . }}
+{{- $secrets := list }}
+{{- range concat ((.Values.global).imagePullSecrets | default list) (.Values.imagePullSecrets | default list) | compact }}
+{{- $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) }}
 {{- end }}
-{{- with .Values.scheduling.nodeSelector }}
-nodeSelector: {{ toJson . }}
+{{- with $secrets }}
+imagePullSecrets: {{ uniq . | toJson }}
 {{- end }}
-{{- with .Values.scheduling.tolerations }}
+{{- with (.Values.scheduling).nodeSelector }}
+nodeSelector: {{ include "raftcached.texts" (list .) }}
+{{- end }}
+{{- with (.Values.scheduling).tolerations }}
 tolerations: {{ toJson . }}
 {{- end }}
-{{- with .Values.scheduling.priorityClassName }}
+{{- with (.Values.scheduling).priorityClassName }}
 priorityClassName: {{ quote . }}
 {{- end }}
 {{- end }}
 
+{{/* The pods of the backups and the hooks use the servers' nodes, but need not keep apart. */}}
+{{- define "raftcached.auxiliaryPod" -}}
+{{ include "raftcached.pod" . }}
+{{- with (.Values.affinity).nodeAffinity }}
+affinity: { nodeAffinity: {{ toJson . }} }
+{{- end }}
+{{- end }}
+
+{{/*
+The resources of those pods, which take the servers' CPU limit because a quota may demand one. The argument is
+a list of the root context, the default memory limit, and the given resources.
+*/}}
+{{- define "raftcached.auxiliaryResources" -}}
+{{- $limits := dict "memory" (index . 1) "cpu" (((first .).Values.resources).limits).cpu }}
+{{- include "raftcached.resources" (list (dict "requests" (dict "cpu" "50m" "memory" "128Mi") "limits" $limits) (last .)) }}
+{{- end }}
+
 {{- define "raftcached.container" -}}
-image: {{ required "set image to your build of raftcached, such as registry.example/raftcached:TAG" .Values.image | quote }}
+image: {{ include "raftcached.image" . | quote }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -57,7 +86,7 @@ securityContext:
 {{/* The variables for the server's logins, and for the commands that run in a pod. The argument is a list of the root context and the server's host. */}}
 {{- define "raftcached.variables" -}}
 - { name: RAFTCACHED_SERVER, value: '{{ last . }}:11211' }
-{{- if (first .).Values.login.enabled }}
+{{- if ((first .).Values.login).enabled }}
 - { name: RAFTCACHED_AUTH_FILE, value: /etc/raftcached/users }
 {{- end }}
 {{- end }}
@@ -82,5 +111,5 @@ accessModes: [ReadWriteOnce]
 storageClassName: {{ quote . }}
 {{- end }}
 resources:
-  requests: { storage: {{ .size }} }
+  requests: { storage: {{ .size | default "8Gi" }} }
 {{- end }}

@@ -1,12 +1,9 @@
-{{- if .Values.metrics.podMonitor }}
+{{- if (.Values.metrics).podMonitor }}
 {{- $name := include "raftcached.name" . }}
 {{- $secret := .Values.existingSecret | default $name }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-metadata:
-  name: {{ quote $name }}
-  namespace: {{ quote .Release.Namespace }}
-  labels: {{ toJson .Values.metrics.labels }}
+metadata: {{- include "raftcached.metadata" (dict "root" . "labels" .Values.metrics.labels) | nindent 2 }}
 spec:
   # The rules of alerts.yml select the job raftcached, and group by the label cluster.
   jobLabel: app.kubernetes.io/name
@@ -16,7 +13,7 @@ spec:
     - port: metrics
       relabelings:
         - { targetLabel: cluster, replacement: {{ printf "%s/%s" .Release.Namespace $name | quote }} }
-      {{- if .Values.login.enabled }}
+      {{- if (.Values.login).enabled }}
       basicAuth:
         username: { name: {{ quote $secret }}, key: user }
         password: { name: {{ quote $secret }}, key: password }

@@ -1,10 +1,7 @@
-{{- $name := include "raftcached.name" . }}
 {{- $labels := include "raftcached.labels" (list . "server") }}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ quote $name }}
-  namespace: {{ quote .Release.Namespace }}
+metadata: {{- include "raftcached.metadata" (dict "root" .) | nindent 2 }}
 spec:
   selector: {{- $labels | nindent 4 }}
   ports:
@@ -13,9 +10,7 @@ spec:
 # Names each pod. The pods need these names before they are ready, because they become ready together.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}-peers
-  namespace: {{ quote .Release.Namespace }}
+metadata: {{- include "raftcached.metadata" (dict "root" . "suffix" "-peers") | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

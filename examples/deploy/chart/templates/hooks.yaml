@@ -1,0 +1,84 @@
+{{- /* A Job never ends beside an ordinary sidecar, so these pods opt out of Istio, Kuma, Linkerd and Consul. */}}
+{{- define "raftcached.hookMetadata" -}}
+{{- $hooks := (first .).Values.hooks | default dict }}
+{{- $common := include "raftcached.podMetadata" (append . dict) | fromYaml }}
+{{- $labels := dict "sidecar.istio.io/inject" "false" "kuma.io/sidecar-injection" "disabled" }}
+{{- $annotations := dict "linkerd.io/inject" "disabled" "consul.hashicorp.com/connect-inject" "false" -}}
+labels: {{ include "raftcached.texts" (list $common.labels $labels $hooks.podLabels (include "raftcached.labels" . | fromYaml)) }}
+annotations: {{ include "raftcached.texts" (list $common.annotations $annotations $hooks.podAnnotations) }}
+{{- end }}
+
+{{- $name := include "raftcached.name" . }}
+{{- $resources := include "raftcached.auxiliaryResources" (list . "256Mi" (.Values.hooks).resources) | trim }}
+{{- $policies := dict "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
+# Refuses an upgrade that would take the majority. It needs no Secret, which Argo CD creates only after this hook.
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "raftcached.metadata" (dict "root" . "suffix" "-check" "annotations" (merge (dict "helm.sh/hook" "pre-upgrade,pre-rollback") $policies)) | nindent 2 }}
+spec:
+  backoffLimit: 0
+  template:
+    metadata: {{- include "raftcached.hookMetadata" (list . "check") | nindent 6 }}
+    spec:
+      {{- include "raftcached.auxiliaryPod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: rollout
+          {{- include "raftcached.container" . | nindent 10 }}
+          command: [node, --input-type=module, --eval]
+          args:
+            - {{ include "raftcached.argument" (.Files.Get "files/check-rollout.mjs") }}
+          env:
+            - { name: REPLICAS, value: '{{ include "raftcached.replicas" . }}' }
+            - { name: STRATEGY, value: {{ include "raftcached.strategy" . }} }
+            - { name: CHECKSUM, value: '{{ include "raftcached.checksum" . }}' }
+            - name: LIVE_CHECKSUM
+              valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: checksum, optional: true } }
+            - name: LIVE_PEERS
+              valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: peers, optional: true } }
+            {{- if not (or .Values.fullnameOverride (eq $name .Release.Name)) }}
+            # A tool that only renders the chart cannot look up the name that this dependency had in 0.8.0.
+            - { name: FORMER_NAME, value: {{ quote .Release.Name }} }
+            - name: LIVE_FORMER_PEERS
+              valueFrom: { configMapKeyRef: { name: {{ .Release.Name }}-peers, key: peers, optional: true } }
+            {{- end }}
+          resources: {{- $resources | nindent 12 }}
+        # New lists restart no pod, so an invalid entry would otherwise stop each pod at its next start.
+        - name: lists
+          {{- include "raftcached.container" . | nindent 10 }}
+          command: [raftcached, serve, --check, --data=/tmp, --cache-mode]
+          args:
+            {{- range include "raftcached.listOptions" . | splitList " " }}
+            - {{ include "raftcached.argument" . }}
+            {{- end }}
+          resources: {{- $resources | nindent 12 }}
+          volumeMounts:
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
+---
+# A cluster stores its settings, and ignores the options of later starts. Adding an entry deletes nothing.
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "raftcached.metadata" (dict "root" . "suffix" "-keep" "annotations" (merge (dict "helm.sh/hook" "post-upgrade") $policies)) | nindent 2 }}
+spec:
+  backoffLimit: 6
+  template:
+    metadata: {{- include "raftcached.hookMetadata" (list . "keep") | nindent 6 }}
+    spec:
+      {{- include "raftcached.auxiliaryPod" . | nindent 6 }}
+      restartPolicy: OnFailure
+      containers:
+        {{- range $list, $entries := pick (include "raftcached.lists" . | fromJson) "keep" "keep-id" }}
+        - name: {{ $list }}
+          {{- include "raftcached.container" $ | nindent 10 }}
+          command: [raftcached, config, {{ $list }}, --add, --timeout=120000, --]
+          args:
+            {{- range $entries }}
+            - {{ include "raftcached.argument" . }}
+            {{- end }}
+          env: {{- include "raftcached.variables" (list $ $name) | nindent 12 }}
+          resources: {{- $resources | nindent 12 }}
+          volumeMounts: {{- include "raftcached.mounts" $ | nindent 12 }}
+        {{- end }}
+      volumes: {{- include "raftcached.volumes" . | nindent 8 }}

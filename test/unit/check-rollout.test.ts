@@ -1,0 +1,73 @@
+/** The chart's hook before an upgrade. test/compat/kubernetes/pods.test.ts runs it on real pods. */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import { check, probe } from '../../examples/deploy/chart/files/check-rollout.mjs'
+
+const STATES: Record<string, string> = { '+': 'ready', '-': 'down', '?': 'silent' }
+const ROLLOUT = { REPLICAS: '3', STRATEGY: 'RollingUpdate', CHECKSUM: 'new', LIVE_CHECKSUM: 'old' }
+const NO_RESTART = { CHECKSUM: 'old' }
+
+/** @param history The pods' states in each second, of which the last stays. */
+function verdictOf(history: string, env: object): Promise<string | null> {
+  const seconds = history.split(' ')
+  let nowMs = 0
+  const states = (): string => seconds[Math.min(nowMs / 1_000, seconds.length - 1)] ?? ''
+  const LIVE_PEERS = [...states()].map((_, at) => `pod-${at}.peers`).join(' ') || undefined
+  const io = {
+    probe: async (host: string) => STATES[states().charAt(Number(host.charAt(4)))],
+    sleep: async (ms: number) => {
+      nowMs += ms
+    },
+    nowMs: () => nowMs,
+  }
+  return check({ ...ROLLOUT, LIVE_PEERS, ...env }, io)
+}
+
+test.each([
+  ['a first installation', '', {}],
+  ['a rollout of ready pods', '+++', {}],
+  ['a rollout once a pod has returned', '-++ -++ +++', {}],
+  ['a rollout that begins with the broken pod', '++-', {}],
+  ['a rollout of a cluster without a majority', '-?-', {}],
+  ['a rollout of five pods beside a dead pod', '-++++', { REPLICAS: '5' }],
+  ['an upgrade without a restart beside a dead pod', '-++', NO_RESTART],
+  ['an upgrade without a restart behind a network policy', '???', NO_RESTART],
+  ['OnDelete beside a dead pod', '-++', { STRATEGY: 'OnDelete' }],
+  ['the removal of dead pods', '+++--', NO_RESTART],
+  ['a dependency that has its new name', '+++', { LIVE_FORMER_PEERS: 'a' }],
+])('allows %s', async (_, history, env) => {
+  expect(await verdictOf(history, env)).toBeNull()
+})
+
+test.each([
+  ['a rollout beside a dead first pod', '?++', {}, 'not ready: pod-0.'],
+  ['a rollout beside a dead second pod', '+-+', {}, 'not ready: pod-1.'],
+  ['a rollout after a short outage', '--- --- -++', {}, 'not ready: pod-0.'],
+  ['a rollout while another is about to stop a pod', `${'+++ '.repeat(9)}-++`, {}, 'pod-0.'],
+  ['a rollout while a pod comes and goes', `${'+++ ++- '.repeat(40)}+++`, {}, 'still restarting'],
+  ['a rollout of five pods beside two dead pods', '-+-++', { REPLICAS: '5' }, 'pod-0 pod-2.'],
+  ['a rollout behind a network policy', '??-', {}, 'port 9150'],
+  ['the removal of pods beside a dead pod', '++-++', NO_RESTART, 'not ready: pod-2.'],
+  ['the removal of pods in a rollout', '+++++', {}, 'an upgrade of its own'],
+  ['a new name', '', { LIVE_FORMER_PEERS: 'a', FORMER_NAME: 'shop' }, 'fullnameOverride to shop'],
+])('refuses %s', async (_, history, env, why) => {
+  expect(await verdictOf(history, env)).toContain(why)
+})
+
+test('tells a pod that is down from a connection that a mesh cuts', async () => {
+  const statuses = [200, 503]
+  const server = createServer((_, response) => {
+    const status = statuses.shift()
+    if (status) response.writeHead(status).end()
+    else response.destroy()
+  })
+  onTestFinished(() => void server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { port } = server.address() as AddressInfo
+  for (const state of ['ready', 'down', 'silent'])
+    expect(await probe('127.0.0.1', port)).toBe(state)
+  await once(server.close(), 'close')
+  expect(await probe('127.0.0.1', port)).toBe('down')
+})
