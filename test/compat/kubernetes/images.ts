@@ -8,8 +8,12 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { ROOT } from '../../support/root.ts'
 import { execute } from '../package/debian.ts'
+import { buildRelease } from '../release/build.ts'
 
 export const IMAGE = 'raftcached:test'
+/** Release 0.8.0, which is the first with a chart. */
+export const RELEASE = '9317801'
+export const RELEASED_IMAGE = `raftcached:${RELEASE}`
 
 const BUILD_LAYERS = `
   mmdebstrap --quiet --variant=essential --mode=root --include=memcached,libstdc++6,libatomic1 \
@@ -25,31 +29,42 @@ const BUILD_LAYERS = `
   cp "$NODE" "$ROOT"/examples/deploy/image/* product/usr/local/bin
   ldd "$NODE" | awk '$3 ~ /bin\\/\\.\\.\\/lib\\// { print $3 }' | xargs -r cp -Lt product/usr/local/lib
   install --directory --owner=1000 --group=1000 --mode=700 product/data product/cluster
-  tar -cf product.tar -C product .`
+  tar -cf product.tar -C product .
+  rm -r $package/dist
+  cp -r "$RELEASED"/{package.json,dist} $package
+  cp -r "$ROOT"/dist/page $package/dist
+  chmod +x $package/dist/bin/*.js
+  git -C "$ROOT" archive ${RELEASE}:examples/deploy/image | tar -xC product/usr/local/bin
+  tar -cf released.tar -C product .`
+
+const CONFIG = {
+  Entrypoint: ['entrypoint'],
+  User: '1000:1000',
+  WorkingDir: '/data',
+  Volumes: { '/data': {} },
+  Env: [
+    'PATH=/usr/local/bin:/usr/sbin:/usr/bin',
+    'RAFTCACHED_HEALTH_FILE=/dev/shm/raftcached-health',
+    // conda-forge's Node.js would look for this file under its own prefix.
+    'OPENSSL_CONF=/dev/null',
+  ],
+}
 
 const IMAGES = [
   { tag: 'pause:test', layers: ['pause'], config: { Entrypoint: ['/catatonit', '-P'] } },
-  {
-    tag: IMAGE,
-    layers: ['base', 'product'],
-    config: {
-      Entrypoint: ['entrypoint'],
-      User: '1000:1000',
-      WorkingDir: '/data',
-      Volumes: { '/data': {} },
-      Env: [
-        'PATH=/usr/local/bin:/usr/sbin:/usr/bin',
-        'RAFTCACHED_HEALTH_FILE=/dev/shm/raftcached-health',
-        // conda-forge's Node.js would look for this file under its own prefix.
-        'OPENSSL_CONF=/dev/null',
-      ],
-    },
-  },
+  { tag: IMAGE, layers: ['base', 'product'], config: CONFIG },
+  { tag: RELEASED_IMAGE, layers: ['base', 'released'], config: CONFIG },
 ]
 
 /** Leaves the archive's files in the directory. */
 export async function buildImages(directory: string): Promise<void> {
-  const env = { ...process.env, ROOT, NODE: process.execPath, MODULES: runtimeModules().join(' ') }
+  const env = {
+    ...process.env,
+    ROOT,
+    NODE: process.execPath,
+    MODULES: runtimeModules().join(' '),
+    RELEASED: await buildRelease(RELEASE),
+  }
   await execute('bash', ['-ec', BUILD_LAYERS], { cwd: directory, env })
   const manifest = []
   for (const { tag, layers, config } of IMAGES) {

@@ -12,7 +12,8 @@ import { eventually } from '../../support/eventually.ts'
 import { longDescribe } from '../../support/long.ts'
 import { ROOT } from '../../support/root.ts'
 import { execute } from '../package/debian.ts'
-import { IMAGE } from './images.ts'
+import { CHART, writeParent } from './helm.ts'
+import { IMAGE, RELEASE, RELEASED_IMAGE } from './images.ts'
 import { canRunKubernetes, KubernetesNode } from './node.ts'
 import { describePages, Visitors } from './visitors.ts'
 
@@ -58,6 +59,22 @@ async function awaitReady(...pods: string[]): Promise<void> {
   await until(`kubectl wait ${names} --for=condition=Ready --timeout=10s || { sleep 1; false; }`)
 }
 
+/** No session may be lost or outdated. With a majority, no page on a new connection may fail. */
+async function checkVisitors(visitors: Visitors, what: string, hadMajority = true): Promise<void> {
+  const pages = await visitors.take()
+  console.log(`${what}\n${describePages(pages)}`)
+  expect(pages.filter(({ result }) => result === 'wrong')).toEqual([])
+  if (!hadMajority) return
+  expect(pages.filter(({ site, result }) => site !== 'persistent' && result !== 'ok')).toEqual([])
+}
+
+/** Changes when one of the objects is replaced, or is being deleted. */
+function identitiesOf(objects: string): Promise<string> {
+  return run(
+    `kubectl get ${objects} --output custom-columns=:metadata.name,:metadata.uid,:metadata.deletionTimestamp`,
+  )
+}
+
 function printLogsOnFailure(): void {
   onTestFailed(async () => {
     const logs = 'kubectl logs $pod --all-containers --prefix --tail 14 | cut -c-330 || true'
@@ -83,6 +100,7 @@ longDescribe('Kubernetes', () => {
     afterAll(() => node?.stop(), 120_000)
 
     describe('the chart', chartScenarios)
+    describe('a release of the first chart', releasedChartScenarios)
     describe('the manifests', manifestScenarios)
   })
 })
@@ -90,6 +108,8 @@ longDescribe('Kubernetes', () => {
 function chartScenarios(): void {
   const [install, drill, createSecret] = guide('Install')
   const [upgrade, removePrefix, deleteClaims] = guide('Change the values')
+  const [repair] = guide('Repair a pod that is not ready')
+  const upgradeAtOnce = upgrade?.replace(' --wait', '')
   const [replaceVolume = ''] = guide('Replace a lost volume')
   const PODS = ['sessions-0', 'sessions-1', 'sessions-2']
   let values = { ...parse(guide('Install', 'yaml')[0] ?? ''), ...ONE_NODE }
@@ -122,14 +142,9 @@ function chartScenarios(): void {
     await eventually(`${count} voters`, isComplete, WAIT_MS)
   }
 
-  /** No session may be lost or outdated. With a majority, no page on a new connection may fail. */
   async function checkPages(what: string, hadMajority = true): Promise<void> {
     await awaitReady(...PODS)
-    const pages = await visitors.take()
-    console.log(`${what}\n${describePages(pages)}`)
-    expect(pages.filter(({ result }) => result === 'wrong')).toEqual([])
-    if (!hadMajority) return
-    expect(pages.filter(({ site, result }) => site !== 'persistent' && result !== 'ok')).toEqual([])
+    await checkVisitors(visitors, what, hadMajority)
   }
 
   scenario('installs a cluster in which a flush spares the sessions', async () => {
@@ -167,22 +182,54 @@ function chartScenarios(): void {
     visitors = await Visitors.start(node, 'sessions')
   })
 
-  scenario('keeps its key in a rollout, and adds a prefix but removes none', async () => {
+  scenario(
+    'adds a prefix without a restart, removes none, and refuses an invalid list',
+    async () => {
+      const pods = await identitiesOf(`pods ${PODS.join(' ')}`)
+      setValues({ keep: ['_session_id:', 'cart:'] })
+      await run(upgrade)
+      expect(await inPod('sessions-0', 'config keep')).toContain('cart:')
+      setValues({ keep: ['_session_id:'], except: ['all', 'a:'] })
+      await expect(run(upgrade)).rejects.toThrow('cannot be combined')
+      setValues({ except: [] })
+      await run(upgrade)
+      expect(await inPod('sessions-0', 'config keep')).toContain('cart:')
+      await run(removePrefix)
+      expect(await inPod('sessions-0', 'config keep')).not.toContain('cart:')
+      expect(await identitiesOf(`pods ${PODS.join(' ')}`)).toBe(pods)
+      await checkPages('new lists')
+    },
+  )
+
+  scenario('keeps its key in a rollout, which repairs a broken upgrade', async () => {
     const readKey = "kubectl get secret sessions --output 'jsonpath={.data}'"
     const key = await run(readKey)
-    setValues({ keep: ['_session_id:', 'cart:'] })
+    setValues({ extraArgs: ['--misspelled'] })
+    await run(upgradeAtOnce)
+    await until('sleep 1; kubectl logs sessions-2 | grep misspelled')
+    setValues({ extraArgs: [], memory: 200 })
     await run(upgrade)
     await run('kubectl rollout status statefulset/sessions')
     await checkPages('rollout')
     expect(await run(readKey)).toBe(key)
-    expect(await inPod('sessions-0', 'config keep')).toContain('cart:')
-    setValues({ keep: ['_session_id:'] })
-    await run(upgrade)
+  })
+
+  scenario('stops no second pod beside a dead pod, and repairs that pod', async () => {
+    await run(`
+      kubectl set image pod/sessions-0 server=raftcached:missing
+      kubectl wait pod/sessions-0 --for=condition=Ready=false --timeout=120s`)
+    await checkVisitors(visitors, 'death of a pod', false)
+    const survivors = await identitiesOf('pods sessions-1 sessions-2')
+    setValues({ keep: ['_session_id:', 'wishes:'] })
+    await run(upgradeAtOnce)
+    setValues({ memory: 256 })
+    await expect(run(upgrade)).rejects.toThrow('these pods are not ready: sessions-0')
+    await expect(run('helm rollback sessions 1')).rejects.toThrow('are not ready: sessions-0')
+    await run(`helm rollback sessions $(helm history sessions | awk '/\\tdeployed/ { print $1 }')`)
+    expect(await identitiesOf('pods sessions-1 sessions-2')).toBe(survivors)
+    await run(repair)
     await run('kubectl rollout status statefulset/sessions')
-    await checkPages('second rollout')
-    expect(await inPod('sessions-0', 'config keep')).toContain('cart:')
-    await run(removePrefix)
-    expect(await inPod('sessions-0', 'config keep')).not.toContain('cart:')
+    await checkPages('upgrade beside a dead pod')
   })
 
   scenario('survives an eviction, and a forced delete of the leader', async () => {
@@ -291,6 +338,62 @@ function chartScenarios(): void {
       run('kubectl rollout restart statefulset/sessions'),
     ])
     expect(replies.split('\r\n')).toEqual(Array(301).fill('STORED'))
+  })
+}
+
+function releasedChartScenarios(): void {
+  const values = { ...ONE_NODE, image: RELEASED_IMAGE, memory: 64, keep: ['_session_id:'] }
+
+  beforeAll(() =>
+    run(
+      `mkdir released; git -C ${ROOT} archive ${RELEASE}:examples/deploy/chart | tar -xC released`,
+    ),
+  )
+
+  async function checkUpgrade(name: string, upgrade: () => Promise<unknown>): Promise<void> {
+    const lasting = async (): Promise<string[]> => [
+      await identitiesOf('statefulsets,services,persistentvolumeclaims'),
+      await run(`kubectl get secret ${name} --output 'jsonpath={.data}'`),
+    ]
+    const before = await lasting()
+    const visitors = await Visitors.start(node, name)
+    await upgrade()
+    await run(`kubectl rollout status statefulset/${name}`)
+    await checkVisitors(visitors, `upgrade of ${name} from ${RELEASE}`)
+    await visitors.pause()
+    expect(await lasting()).toEqual(before)
+    const images = await run(
+      "kubectl get pods --selector app.kubernetes.io/component=server --output 'jsonpath={..spec..image}'",
+    )
+    expect(images.split(' ')).toEqual(Array(3).fill(IMAGE))
+  }
+
+  scenario('is upgraded in place as a dependency', async () => {
+    await node.useNamespace('dependency')
+    const parent = join(node.directory, 'parent')
+    writeParent(parent, join(node.directory, 'released'), values)
+    await run('helm install dependency parent --wait')
+    writeParent(parent, CHART, { ...values, image: IMAGE })
+    await checkUpgrade('dependency', () => run('helm upgrade dependency parent --wait'))
+  })
+
+  const upgrade = (setting: string): Promise<string> =>
+    run(`helm upgrade alone examples/deploy/chart --reuse-values --set ${setting} --wait`)
+
+  scenario('is upgraded in place with its stored values', async () => {
+    await node.useNamespace('alone')
+    writeFileSync(join(node.directory, 'released.yaml'), stringify(values))
+    await run('helm install alone released --values released.yaml --wait')
+    await checkUpgrade('alone', () => upgrade(`image=${IMAGE}`))
+  })
+
+  scenario('turns the login on, and off again', async () => {
+    await upgrade('login.enabled=true')
+    await expect(inPod('alone-0', 'client set a b --auth-file /dev/null')).rejects.toThrow()
+    await upgrade('login.enabled=false')
+    await inPod('alone-0', 'client set a b')
+    const { problems } = JSON.parse(await inPod('alone-0', 'status --json'))
+    expect(problems.map(({ code }: { code: string }) => code)).toEqual(['portOpen'])
   })
 }
 
