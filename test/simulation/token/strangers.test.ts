@@ -4,16 +4,21 @@ import { voterCount } from '../../../src/server/raft/config.ts'
 import { SETTINGS, SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
+import { DOMAIN } from '../harness/environment/address-plan.ts'
 
 const STRANGER = 'has the data of cluster'
 
 class ListedSite {
   readonly cluster: SmallCluster
   readonly #names: string[]
+  readonly #domain: string
+  /** The lists of the machines that spell the names differently. */
+  readonly lists = new Map<Machine, string[]>()
 
-  constructor(seed: number, count: number) {
+  constructor(seed: number, count: number, domain = '') {
     this.cluster = new SmallCluster(() => {}, {}, seed, 1, 0, { balancerCount: 0 })
     this.#names = Array.from({ length: count }, (_, at) => `m${at + 1}`)
+    this.#domain = domain
   }
 
   /** Forms a cluster of all names, and switches it off. */
@@ -51,7 +56,8 @@ class ListedSite {
   }
 
   #start(machine: Machine, isListed: boolean): void {
-    machine.peerList = isListed ? { names: this.#names, key: 'key 1' } : null
+    const names = this.lists.get(machine) ?? this.#names.map((name) => name + this.#domain)
+    machine.peerList = isListed ? { names, key: 'key 1' } : null
     machine.isOff = false
     machine.startAfter(0)
   }
@@ -132,4 +138,31 @@ test('a minority of several members opens no port before slow strangers have ans
   })
   site.start(minority)
   await site.expectRefusing(minority)
+})
+
+/** @returns a stopped sole member, beside two members of another cluster that run. */
+async function soleMemberOf(site: ListedSite): Promise<Machine[]> {
+  const majority = await site.form()
+  const minority = majority.splice(0, 1)
+  await site.split(minority)
+  for (const machine of minority) site.stop(machine)
+  site.start(majority)
+  await site.cluster.pass(5_000)
+  return minority
+}
+
+test('a sole member opens no port before slow lookups have ended', async () => {
+  const site = new ListedSite(1, 3, DOMAIN)
+  const sole = await soleMemberOf(site)
+  site.cluster.network.addresses.lookupMs = 4_000
+  site.start(sole)
+  await site.expectRefusing(sole)
+})
+
+test('strangers count although they spell the list differently', async () => {
+  const site = new ListedSite(1, 3, DOMAIN)
+  const sole = await soleMemberOf(site)
+  for (const machine of sole) site.lists.set(machine, ['m1', 'm2', 'm3'])
+  site.start(sole)
+  await site.expectRefusing(sole)
 })

@@ -16,8 +16,14 @@ import { listed } from '../../../protocol/words.ts'
 export type PeerReply =
   | { readonly kind: 'self'; readonly name: Address }
   | { readonly kind: 'answer'; readonly name: Address; readonly state: PeerState }
-  /** `why` continues the peer's name. */
-  | { readonly kind: 'silent'; readonly name: Address; readonly why: string }
+  | {
+      readonly kind: 'silent'
+      readonly name: Address
+      /** Continues the peer's name. */
+      readonly why: string
+      /** Of a peer that has the key, but does not list this name. Nobody joins it, but its data counts. */
+      readonly state?: PeerState
+    }
 
 type Answer = Extract<PeerReply, { kind: 'answer' }>
 
@@ -115,10 +121,11 @@ export interface Stranger {
 }
 
 export function strangersIn(round: PeerRound, cluster: string): Stranger[] {
-  return answersIn(round).flatMap(({ name, state }) => {
-    const other = state.cluster && originOf(state.cluster)
+  return round.flatMap((reply) => {
+    const state = stateIn(reply)
+    const other = state?.cluster && originOf(state.cluster)
     if (!other || other === cluster) return []
-    const text = `the peer ${addressText(name)} has the data of cluster ${other}, and this server that of cluster ${cluster}: decide which data to keep, and start the other servers with empty data directories`
+    const text = `the peer ${addressText(reply.name)} has the data of cluster ${other}, and this server that of cluster ${cluster}: decide which data to keep, and start the other servers with empty data directories`
     return [{ text, hasLeader: state.hasLeader }]
   })
 }
@@ -145,7 +152,7 @@ export function judgeShare(
   const own = new Set<string | null>()
   const others = new Set<string | null>()
   for (const reply of replies) {
-    const its = reply.kind === 'answer' ? reply.state.cluster : null
+    const its = stateIn(reply)?.cluster
     if (reply.kind === 'self' || (its && originOf(its) === cluster)) own.add(lifeOf(reply))
     else if (its) others.add(lifeOf(reply))
   }
@@ -157,8 +164,12 @@ function answersIn(round: PeerRound): Answer[] {
   return round.filter((reply) => reply.kind === 'answer')
 }
 
+function stateIn(reply: PeerReply): PeerState | undefined {
+  return reply.kind === 'self' ? undefined : reply.state
+}
+
 function lifeOf(reply: PeerReply): string | null {
-  return reply.kind === 'answer' ? reply.state.life : null
+  return stateIn(reply)?.life ?? null
 }
 
 function namesOf(answers: readonly Answer[]): string {

@@ -60,13 +60,14 @@ export class PeerList {
     return Promise.all(this.askEach())
   }
 
-  askEach(): Promise<PeerReply>[] {
-    return this.names.map((name) => this.#ask(name))
+  /** @param lookupMs How long to wait for a name's addresses, if not briefly. */
+  askEach(lookupMs?: number): Promise<PeerReply>[] {
+    return this.names.map((name) => this.#ask(name, lookupMs))
   }
 
-  async #ask(name: Address): Promise<PeerReply> {
+  async #ask(name: Address, lookupMs?: number): Promise<PeerReply> {
     const silent = (why: string): PeerReply => ({ kind: 'silent', name, why })
-    const ips = await findIps(this.#options.network.io, name.host)
+    const ips = await findIps(this.#options.network.io, name.host, lookupMs)
     if (ips.length === 0) return silent('does not resolve')
     if (this.#isSelf(name, ips)) return { kind: 'self', name }
     const state = await this.#stateOf(name)
@@ -75,7 +76,8 @@ export class PeerList {
     // Behind NAT, a server's name resolves to an address that the server lacks.
     if (state.life === this.life) return { kind: 'self', name }
     // An outdated name may lead to a server of another installation that has the same key.
-    if (state.peers?.includes(addressText(name)) === false) return silent('has other --peers')
+    if (state.peers?.includes(addressText(name)) === false)
+      return { kind: 'silent', name, why: 'has other --peers', state }
     return { kind: 'answer', name, state }
   }
 

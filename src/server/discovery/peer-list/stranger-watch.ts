@@ -5,6 +5,7 @@
  * A member stops if such strangers outnumber it (`judgeShare`), or if it is alone and a stranger has a
  * leader. It records nothing, because the operator may choose its data, so every start asks again.
  */
+import { FULL_LOOKUP_MS } from '../../../io/find-ips.ts'
 import type { Io, Timer } from '../../../io/io.ts'
 import type { HealthCondition } from '../../../protocol/cluster/conditions.ts'
 import { quorumSize } from '../../../protocol/cluster/status.ts'
@@ -44,7 +45,9 @@ export class StrangerWatch {
 
   /** Asks the list now, and from then on regularly. Resolves once the first round is decided. */
   start(): Promise<void> {
-    return new Promise((resolve) => void this.#ask(resolve))
+    // A sole member needs no peer to acknowledge a write, so a slow lookup must not hide a stranger.
+    const lookupMs = this.#options.config().members.length === 1 ? FULL_LOOKUP_MS : undefined
+    return new Promise((resolve) => void this.#ask(resolve, lookupMs))
   }
 
   stop(): void {
@@ -52,7 +55,7 @@ export class StrangerWatch {
     this.#timer?.cancel()
   }
 
-  async #ask(onDecided: () => void = () => {}): Promise<void> {
+  async #ask(onDecided: () => void = () => {}, lookupMs?: number): Promise<void> {
     const { io, peerList, cluster, config } = this.#options
     const nameCount = peerList.names.length
     const replies: PeerReply[] = []
@@ -62,7 +65,7 @@ export class StrangerWatch {
       this.#maybeStop(replies, share === 'outnumbered')
       if (share === 'majority' && config().members.length !== 1) onDecided()
     }
-    await Promise.all(peerList.askEach().map((asked) => asked.then(add)))
+    await Promise.all(peerList.askEach(lookupMs).map((asked) => asked.then(add)))
     onDecided()
     if (this.#isStopped) return
     const strangers = strangersIn(replies, cluster)
