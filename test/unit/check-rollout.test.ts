@@ -5,9 +5,10 @@ import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { check, probe } from '../../examples/deploy/chart/files/check-rollout.mjs'
 
-const STATES: Record<string, string> = { '+': 'ready', '-': 'down', '?': 'silent' }
+const STATES: Record<string, string> = { '+': 'ready', '!': 'unready', '-': 'down', '?': 'silent' }
 const ROLLOUT = { REPLICAS: '3', STRATEGY: 'RollingUpdate', CHECKSUM: 'new', LIVE_CHECKSUM: 'old' }
 const NO_RESTART = { CHECKSUM: 'old' }
+const FORMER = { FORMER_NAME: 'shop', CHART: 'a', LIVE_FORMER_PEERS: 'shop-0.shop-peers.ns.svc' }
 
 /** @param history The pods' states in each second, of which the last stays. */
 function verdictOf(history: string, env: object): Promise<string | null> {
@@ -36,7 +37,13 @@ test.each([
   ['an upgrade without a restart behind a network policy', '???', NO_RESTART],
   ['OnDelete beside a dead pod', '-++', { STRATEGY: 'OnDelete' }],
   ['the removal of dead pods', '+++--', NO_RESTART],
-  ['a dependency that has its new name', '+++', { LIVE_FORMER_PEERS: 'a' }],
+  ['a dependency that has its new name', '+++', FORMER],
+  ["a new dependency beside a parent's ConfigMap", '', { ...FORMER, LIVE_FORMER_PEERS: 'a' }],
+  ['a new dependency beside another alias', '', { ...FORMER, LIVE_FORMER_CHART: 'b' }],
+  ['a rollout of a survivor beside two silent pods', '??!', {}],
+  ['an applied upgrade beside a dead pod', '-++', { ...NO_RESTART, APPLIED_CHECKSUM: 'old' }],
+  ['turning the login off', '+++', { LIVE_LOGIN: 'true', LOGIN: 'false' }],
+  ['omitting a login that is off', '+++', { LIVE_LOGIN: 'false', LOGIN: 'unset' }],
 ])('allows %s', async (_, history, env) => {
   expect(await verdictOf(history, env)).toBeNull()
 })
@@ -50,8 +57,16 @@ test.each([
   ['a rollout of five pods beside two dead pods', '-+-++', { REPLICAS: '5' }, 'pod-0 pod-2.'],
   ['a rollout behind a network policy', '??-', {}, 'port 9150'],
   ['the removal of pods beside a dead pod', '++-++', NO_RESTART, 'not ready: pod-2.'],
-  ['the removal of pods in a rollout', '+++++', {}, 'an upgrade of its own'],
-  ['a new name', '', { LIVE_FORMER_PEERS: 'a', FORMER_NAME: 'shop' }, 'fullnameOverride to shop'],
+  ['the removal of pods in a rollout', '+++++', {}, 'an upgrade of its own, and wait until'],
+  ['a new name', '', FORMER, 'fullnameOverride to shop'],
+  [
+    'a repeated rollout beside a dead pod',
+    '-++',
+    { ...NO_RESTART, APPLIED_CHECKSUM: 'a' },
+    'pod-0.',
+  ],
+  ['a rollback beside a dead pod', '-++', { APPLIED_CHECKSUM: 'new' }, 'pod-0.'],
+  ['omitting the login', '+++', { LIVE_LOGIN: 'true', LOGIN: 'unset' }, 'login.enabled=false'],
 ])('refuses %s', async (_, history, env, why) => {
   expect(await verdictOf(history, env)).toContain(why)
 })
@@ -66,7 +81,7 @@ test('tells a pod that is down from a connection that a mesh cuts', async () => 
   onTestFinished(() => void server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const { port } = server.address() as AddressInfo
-  for (const state of ['ready', 'down', 'silent'])
+  for (const state of ['ready', 'unready', 'silent'])
     expect(await probe('127.0.0.1', port)).toBe(state)
   await once(server.close(), 'close')
   expect(await probe('127.0.0.1', port)).toBe('down')

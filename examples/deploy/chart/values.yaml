@@ -35,7 +35,8 @@ storage:
 existingSecret: ''
 
 login:
-  enabled: false
+  # true requires a login. Only false turns an existing login off, so that a forgotten value does not.
+  enabled: null
   # These two apply only without existingSecret. An empty password is generated once.
   user: app
   password: ''
@@ -71,7 +72,8 @@ runAs: 1000
 updateStrategy:
   type: RollingUpdate
 
-# One Job checks the pods before an upgrade, on port 9150. Another adds to the lists afterwards, on port 11211.
+# One Job checks the pods before an upgrade, on port 9150. Afterwards, another adds to the lists and waits
+# until removed pods have lost their votes, on port 11211.
 # Their pods opt out of Istio, Linkerd, Kuma and Consul, because a sidecar would keep a Job from ending.
 # If your mesh admits only its members, opt in here, and ask the mesh for a native sidecar.
 hooks:

@@ -1,5 +1,5 @@
 /** The chart as Helm renders it. pods.test.ts runs it. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { parse } from 'yaml'
@@ -34,9 +34,19 @@ function temporaryDirectory(): string {
   return directory
 }
 
-function renderedAsDependency(values: object) {
+/** A copy of the chart whose lookups find these objects, by kind and name. */
+function chartBeside(objects: object): string {
+  const chart = temporaryDirectory()
+  cpSync(CHART, chart, { recursive: true })
+  const file = join(chart, 'templates/_values.tpl')
+  const found = `dig (index . 2) (last .) dict (fromJson \`${JSON.stringify(objects)}\`)`
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/(?<={{ )lookup [^|]*/, found))
+  return chart
+}
+
+function renderedAsDependency(values: object, chart = CHART) {
   const parent = temporaryDirectory()
-  writeParent(parent, CHART, { ...REQUIRED_VALUES, ...values })
+  writeParent(parent, chart, { ...REQUIRED_VALUES, ...values })
   return rendered({}, [], parent)
 }
 
@@ -53,6 +63,10 @@ describe.skipIf(!hasHelm())('the chart', () => {
     [{ keep: parse('- session:') }, 'entry of keep as {"session":null}: put the entry in quot'],
     [{ keepId: parse('{hex:64}') }, 'put the entry in quotation marks'],
     [{ keepId: ['app:'] }, 'is not a form'],
+    [{ keep: ['a:', 0] }, 'entry of keep as 0'],
+    [{ keep: ['a:', false] }, 'entry of keep as false'],
+    [{ login: { password: 'a' } }, 'login.password is set, but login.enabled is not'],
+    [{ resources: { requests: { cpu: 1 }, limits: { cpu: '900m' } } }, 'above the limit'],
     [{ replicas: null }, 'replicas is empty'],
     [{ memory: null }, 'memory is empty'],
     [{ runAs: 0 }, 'runAs'],
@@ -109,6 +123,8 @@ describe.skipIf(!hasHelm())('the chart', () => {
   test.each([
     ['keepId={hex:64}', '--keep=session: --keep-id={hex:64}'],
     ['keepId={hex:64,alnum:40}', '--keep=session: --keep-id={hex:64} --keep-id={alnum:40}'],
+    ['keepId[0]={hex:64}', '--keep=session: --keep-id={hex:64}'],
+    ['keep={a:,null,}', '--keep=a:'],
     ['keepId=app:{hex:64}', '--keep=session: --keep-id=app:{hex:64}'],
     ['keep=cart:,keepId={},except=', '--keep=cart:'],
   ])('understands --set %s', async (setting, lists) => {
@@ -132,9 +148,65 @@ describe.skipIf(!hasHelm())('the chart', () => {
     expect(await withoutKey(Object.fromEntries(sections), flags)).toBe(await withoutKey({}, flags))
   })
 
-  test('lets a pod serve without a login only if the login is off', async () => {
-    expect((await rendered({})).server.args).toContain('--allow-anonymous')
-    expect((await rendered(EVERY_VALUE)).server.args).not.toContain('--allow-anonymous')
+  test.each([
+    [{}, 'unset'],
+    [{ enabled: null }, 'unset'],
+    [{ enabled: true }, 'true'],
+    [{ enabled: false, password: 'a' }, 'false'],
+  ])('overrides a former login only on request: %j', async (login, value) => {
+    const { server, find, check } = await rendered({ login })
+    expect(server.args.includes('--allow-anonymous')).toBe(value === 'false')
+    expect(find('ConfigMap').data.login).toBe(value)
+    expect(check.spec.containers[0].env).toContainEqual({ name: 'LOGIN', value })
+  })
+
+  test('refuses to omit a login that the pods or an existing Secret have', async () => {
+    const sessions = (await rendered({ login: { enabled: true } })).find('StatefulSet')
+    const chart = chartBeside({ StatefulSet: { sessions } })
+    await expect(rendered({}, [], chart)).rejects.toThrow(/require a login.*login.enabled=false/)
+    await rendered({ login: { enabled: false } }, [], chart)
+    await rendered({ extraEnvVars: [{ name: 'RAFTCACHED_AUTH_FILE', value: '/a' }] }, [], chart)
+    const secrets = chartBeside({
+      Secret: { both: { data: { users: 'YQ==' } }, key: { data: {} } },
+    })
+    await expect(rendered({ existingSecret: 'both' }, [], secrets)).rejects.toThrow('has users')
+    await rendered({ existingSecret: 'key' }, [], secrets)
+  })
+
+  test('tells its hook which pods Kubernetes has accepted', async () => {
+    const { find, check } = await rendered({})
+    expect(JSON.stringify(check.spec.containers[0].env)).not.toContain('APPLIED_CHECKSUM')
+    for (const [sessions, value] of [
+      [find('StatefulSet'), find('ConfigMap').data.checksum],
+      [{ metadata: {} }, 'none'],
+    ]) {
+      const next = await rendered({ memory: 64 }, [], chartBeside({ StatefulSet: { sessions } }))
+      expect(next.check.spec.containers[0].env).toContainEqual({ name: 'APPLIED_CHECKSUM', value })
+    }
+  })
+
+  test('ends an upgrade only when the removed pods have lost their votes', async () => {
+    const [script] = (await rendered({})).keep.spec.containers.at(-1).args
+    const mocks = `voters=5
+      raftcached() { echo "{\\"voters\\": $voters, \\"votersAlive\\": 3}"; }
+      sleep() { ((voters--)); }`
+    expect((await execute('bash', ['-c', `${mocks}\n${script}`])).stdout).toContain('"voters": 3')
+    const stuck = execute('bash', ['-c', `${mocks}\nsleep() { SECONDS=121; }\n${script}`])
+    await expect(stuck).rejects.toThrow(/^the cluster .* more than 3 voters/m)
+  })
+
+  test.each([
+    [{ limits: { cpu: '200m' } }, 'cpu', '200m 200m', '50m 200m'],
+    [{ limits: { cpu: 0.04 } }, 'cpu', '0.04 0.04', '0.04 0.04'],
+    [{ limits: { cpu: 2 } }, 'cpu', '250m 2', '50m 2'],
+    [{ requests: { memory: '1Gi' } }, 'memory', '1Gi 1Gi', '128Mi 256Mi'],
+    [{ requests: { memory: '720M' } }, 'memory', '720M 709Mi', '128Mi 256Mi'],
+  ])('requests no more than the limit with %j', async (resources, key, ...expected) => {
+    const { server, check } = await rendered({ resources })
+    const ranges = [server, check.spec.containers[0]].map(
+      ({ resources: { requests, limits } }) => `${requests[key]} ${limits[key]}`,
+    )
+    expect(ranges).toEqual(expected)
   })
 
   test("gives a site's settings to every pod", async () => {
@@ -206,6 +278,32 @@ describe.skipIf(!hasHelm())('the chart', () => {
     expect(check.spec.containers[0].env).toContainEqual({ name: 'FORMER_NAME', value: 'sessions' })
     const { find } = await renderedAsDependency({ fullnameOverride: 'store' })
     expect(find('StatefulSet').metadata.name).toBe('store')
+  })
+
+  const peersOf = (name: string, data = {}, release = 'sessions') => ({
+    [`${name}-peers`]: {
+      metadata: { annotations: { 'meta.helm.sh/release-name': release } },
+      data: { peers: `${name}-0.${name}-peers.shop.svc`, ...data },
+    },
+  })
+
+  test.each([
+    ['its cluster of 0.8.0', peersOf('sessions'), 'sessions'],
+    ['that cluster after an upgrade', peersOf('sessions', { chart: 'raftcached' }), 'sessions'],
+    ["a parent's ConfigMap", peersOf('sessions', { peers: 'a' }), 'sessions-raftcached'],
+    ['another alias', peersOf('sessions', { chart: 'carts' }), 'sessions-raftcached'],
+    ['another release', peersOf('sessions', {}, 'other'), 'sessions-raftcached'],
+    [
+      'both names',
+      { ...peersOf('sessions'), ...peersOf('sessions-raftcached') },
+      'sessions-raftcached',
+    ],
+  ])('chooses its name as a dependency beside %s', async (_, ConfigMap, name) => {
+    const { find } = await renderedAsDependency({}, chartBeside({ ConfigMap }))
+    expect(find('ConfigMap')).toMatchObject({
+      metadata: { name: `${name}-peers` },
+      data: { chart: 'raftcached' },
+    })
   })
 
   test('renders the same objects every time with an existing Secret', async () => {

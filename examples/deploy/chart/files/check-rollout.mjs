@@ -20,7 +20,7 @@ const WAIT_MS = 60_000
 const STEADY_MS = 12_000
 const PROBE_MS = 5_000
 
-/** @returns `ready`, `down`, or `silent` if the network may be at fault. */
+/** @returns `ready`, `unready`, `down`, or `silent` if the network may be at fault. */
 export async function probe(name, port = 9150) {
   try {
     // A server accepts its address in the Host header, but not the pod's name.
@@ -29,7 +29,7 @@ export async function probe(name, port = 9150) {
     const request = get({ host, port, path: '/readyz/quorum', agent: false, signal })
     const [response] = await once(request, 'response')
     response.destroy()
-    return { 200: 'ready', 503: 'down' }[response.statusCode] ?? 'silent'
+    return { 200: 'ready', 503: 'unready' }[response.statusCode] ?? 'silent'
   } catch ({ code }) {
     return code === 'ENOTFOUND' || code === 'ECONNREFUSED' ? 'down' : 'silent'
   }
@@ -41,8 +41,9 @@ const majorityOf = (pods) => Math.floor(pods.length / 2) + 1
 
 /** Without a majority no pod is ready, and an upgrade can only help. */
 function hasNoMajority(pods) {
-  const possible = pods.filter(({ state }) => state !== 'down')
-  return possible.length < majorityOf(pods) && possible.every(({ state }) => state !== 'ready')
+  const count = (wanted) => pods.filter(({ state }) => state === wanted).length
+  // One answer proves that the network admits this hook, so the silent pods are down.
+  return count('ready') === 0 && (count('unready') > 0 || count('silent') < majorityOf(pods))
 }
 
 /** @returns why the upgrade must wait; null if it may begin. */
@@ -51,7 +52,7 @@ function whyUnsafe(pods, replicas, restarts) {
   const staying = pods.slice(0, replicas)
   const spare = staying.length - majorityOf(pods)
   if (restarts && spare < 1)
-    return 'this upgrade removes pods and also restarts the others: change replicas in an upgrade of its own'
+    return 'this upgrade removes pods and also restarts the others: change replicas in an upgrade of its own, and wait until raftcached status no longer lists the removed pods'
   const last = staying.findLastIndex(({ state }) => state === 'ready')
   if (pods.every(({ state }) => state !== 'ready'))
     return 'no pod reports that it is ready: if the pods run, let your network policy or mesh admit this hook to their port 9150'
@@ -62,13 +63,26 @@ function whyUnsafe(pods, replicas, restarts) {
   return `this upgrade would stop a pod that the majority needs, because these pods are not ready: ${names}. Repeat it when they are ready. If they need the new values, upgrade with updateStrategy.type=OnDelete and the present replicas, and delete these pods`
 }
 
+/** A parent or another alias may have a ConfigMap of the former name. */
+function hasFormerCluster({ FORMER_NAME: name, CHART, LIVE_FORMER_PEERS, LIVE_FORMER_CHART }) {
+  const isCluster = LIVE_FORMER_PEERS?.startsWith(`${name}-0.${name}-peers.`)
+  return isCluster && (LIVE_FORMER_CHART ?? CHART) === CHART
+}
+
+/** A rollback runs the hook as it was once rendered, so APPLIED_CHECKSUM alone may be outdated. */
+function changesPods({ CHECKSUM, LIVE_CHECKSUM, APPLIED_CHECKSUM = LIVE_CHECKSUM }) {
+  return CHECKSUM !== LIVE_CHECKSUM || CHECKSUM !== APPLIED_CHECKSUM
+}
+
 /** @returns why the upgrade is refused; null if it may begin. */
 export async function check(env, io = IO) {
-  if (env.LIVE_FORMER_PEERS && !env.LIVE_PEERS)
+  if (env.LIVE_LOGIN === 'true' && env.LOGIN === 'unset')
+    return 'the pods require a login, but login.enabled is not set: upgrade with login.enabled=true to keep the login, or with login.enabled=false to turn it off'
+  if (hasFormerCluster(env) && !env.LIVE_PEERS)
     return `this upgrade would replace the cluster ${env.FORMER_NAME} with an empty cluster of another name: set fullnameOverride to ${env.FORMER_NAME}`
   const hosts = env.LIVE_PEERS?.split(' ') ?? []
   const replicas = Number(env.REPLICAS)
-  const restarts = env.STRATEGY !== 'OnDelete' && env.CHECKSUM !== env.LIVE_CHECKSUM
+  const restarts = env.STRATEGY !== 'OnDelete' && changesPods(env)
   if (hosts.length === 0 || (!restarts && replicas >= hosts.length)) return null
   const startMs = io.nowMs()
   let steady = { picture: '', sinceMs: startMs }

@@ -21,7 +21,7 @@ spec:
         # Cluster DNS may name a pod's former address for 30 s, so the pods advertise their addresses.
         - --sip=$(POD_IP)
         - --metrics-address=[$(POD_IP)]:9150
-        {{- if not (.Values.login).enabled }}
+        {{- if eq (include "raftcached.login" .) "false" }}
         # Otherwise, the first pod without a login would refuse its clients, and never become ready.
         - --allow-anonymous
         {{- end }}

@@ -34,11 +34,21 @@ spec:
             - { name: CHECKSUM, value: '{{ include "raftcached.checksum" . }}' }
             - name: LIVE_CHECKSUM
               valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: checksum, optional: true } }
+            {{- with include "raftcached.live" (list . "apps/v1" "StatefulSet" $name) | fromJson }}
+            # Helm changes the ConfigMap even if Kubernetes then refuses the StatefulSet.
+            - { name: APPLIED_CHECKSUM, value: {{ dig "metadata" "annotations" "raftcached/checksum" "none" . | quote }} }
+            {{- end }}
+            - { name: LOGIN, value: '{{ include "raftcached.login" . }}' }
+            - name: LIVE_LOGIN
+              valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: login, optional: true } }
             - name: LIVE_PEERS
               valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: peers, optional: true } }
             {{- if not (or .Values.fullnameOverride (eq $name .Release.Name)) }}
             # A tool that only renders the chart cannot look up the name that this dependency had in 0.8.0.
             - { name: FORMER_NAME, value: {{ quote .Release.Name }} }
+            - { name: CHART, value: {{ quote .Chart.Name }} }
+            - name: LIVE_FORMER_CHART
+              valueFrom: { configMapKeyRef: { name: {{ .Release.Name }}-peers, key: chart, optional: true } }
             - name: LIVE_FORMER_PEERS
               valueFrom: { configMapKeyRef: { name: {{ .Release.Name }}-peers, key: peers, optional: true } }
             {{- end }}
@@ -81,4 +91,21 @@ spec:
           resources: {{- $resources | nindent 12 }}
           volumeMounts: {{- include "raftcached.mounts" $ | nindent 12 }}
         {{- end }}
+        # Removed pods keep their votes for a while, during which the next upgrade would take the majority.
+        - name: voters
+          {{- include "raftcached.container" . | nindent 10 }}
+          {{- $replicas := include "raftcached.replicas" . }}
+          command: [bash, -c]
+          args:
+            - |
+              until raftcached status --json | grep -E '"voters": ?[1-{{ $replicas }}]\b'; do
+                if ((SECONDS > 120)); then
+                  echo 'the cluster does not answer, or has more than {{ $replicas }} voters: check raftcached status before the next upgrade' >&2
+                  exit 1
+                fi
+                sleep 1
+              done
+          env: {{- include "raftcached.variables" (list . $name) | nindent 12 }}
+          resources: {{- $resources | nindent 12 }}
+          volumeMounts: {{- include "raftcached.mounts" . | nindent 12 }}
       volumes: {{- include "raftcached.volumes" . | nindent 8 }}

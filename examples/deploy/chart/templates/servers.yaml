@@ -11,7 +11,9 @@ data:
     {{ $name }}-{{ . }}.{{ $name }}-peers.{{ $.Release.Namespace }}.svc
     {{- end }}
   lists: {{ include "raftcached.listOptions" . | toJson }}
-  # Tells the hook of the next upgrade whether the pods will restart.
+  # These tell the next upgrade whose cluster this is, whether it has a login, and whether the pods will restart.
+  chart: {{ quote .Chart.Name }}
+  login: '{{ include "raftcached.login" . }}'
   checksum: '{{ include "raftcached.checksum" . }}'
 ---
 # Drains evict one pod at a time, and wait until its successor votes.
@@ -25,7 +27,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "raftcached.metadata" (dict "root" .) | nindent 2 }}
+metadata: {{- include "raftcached.metadata" (dict "root" . "annotations" (dict "raftcached/checksum" (include "raftcached.checksum" .))) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ $replicas }}
