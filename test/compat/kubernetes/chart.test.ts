@@ -188,9 +188,9 @@ describe.skipIf(!hasHelm())('the chart', () => {
   test('ends an upgrade only when the removed pods have lost their votes', async () => {
     const [script] = (await rendered({})).keep.spec.containers.at(-1).args
     const mocks = `voters=5
-      raftcached() { echo "{\\"voters\\": $voters, \\"votersAlive\\": 3}"; }
+      raftcached() { printf '{"voter":true},%.0s' $(seq $voters); echo '{"voter":false}'; }
       sleep() { ((voters--)); }`
-    expect((await execute('bash', ['-c', `${mocks}\n${script}`])).stdout).toContain('"voters": 3')
+    expect((await execute('bash', ['-c', `${mocks}\n${script}`])).stdout).toBe('3\n')
     const stuck = execute('bash', ['-c', `${mocks}\nsleep() { SECONDS=121; }\n${script}`])
     await expect(stuck).rejects.toThrow(/^the cluster .* more than 3 voters/m)
   })

@@ -98,7 +98,7 @@ spec:
           command: [bash, -c]
           args:
             - |
-              until raftcached status --json | grep -E '"voters": ?[1-{{ $replicas }}]\b'; do
+              until raftcached status --json | grep -o '"voter":true' | wc -l | grep -x '[1-{{ $replicas }}]'; do
                 if ((SECONDS > 120)); then
                   echo 'the cluster does not answer, or has more than {{ $replicas }} voters: check raftcached status before the next upgrade' >&2
                   exit 1
