@@ -135,7 +135,7 @@ test(
   following(['raftcached usage'], async (operator) => {
     const served = await serve(operator, '-m', '2', '--cache-mode', '--keep', 'django:')
     expect(await operator.status()).toMatchObject({
-      problems: [],
+      problems: [{ code: 'sessionsNotKept' }],
       differences: [{ text: expect.stringContaining('Django sessions can be evicted') }],
     })
     expect(await operator.exitStatuses()).toEqual([0, 0])
