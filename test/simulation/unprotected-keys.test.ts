@@ -68,7 +68,7 @@ test('a cluster reports the sessions that only their values reveal, and every me
   const { cluster } = scenario
   const { look } = watch(cluster)
   const pages = digestsUnder('', 16, 20).map((key) => [key, 'p'.repeat(100)] as const)
-  const sessions = Object.entries(sessionsOf(programOf('{hex:32}'), 70))
+  const sessions = Object.entries(sessionsOf(programOf('{hex:32}'), 140))
   const connection = scenario.connect(followerOf(scenario))
   for (const [key, value] of [...pages, ...sessions])
     expect(await connection.ask(set(key, value), 'STORED\r\n')).toBe('STORED\r\n')

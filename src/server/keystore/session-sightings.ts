@@ -7,9 +7,9 @@
 import { EXAMINED_BYTES } from '../../protocol/programs/session-values.ts'
 import type { ItemKey } from './item-key.ts'
 
-const SKIPPED_COUNT_MIN = 63
-/** A longer value takes longer to examine, so one more write is skipped for each so many bytes. */
-const BYTES_PER_SKIP = 64
+const SKIPPED_COUNT_MIN = 127
+/** A longer value takes longer to inflate and examine, so one more write is skipped for each so many bytes. */
+const BYTES_PER_SKIP = 4
 /** A shorter value is no session that we recognize. */
 const VALUE_BYTES_MIN = 24
 /** A digest ends in so many hexadecimal digits, which other IDs rarely do. */
