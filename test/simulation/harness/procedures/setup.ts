@@ -53,7 +53,7 @@ export function procedureNamed(
   const request = { address, readUsers: () => Promise.reject(new Error('logins are not modelled')) }
   switch (name) {
     case 'takeover':
-      return (run) => takeOver(run, { keep: [USER_PREFIX] })
+      return (run) => takeOver(run, { keep: [USER_PREFIX], yes: true })
     case 'undo':
       return undoTakeover
     case 'invite':
