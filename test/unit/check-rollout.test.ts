@@ -1,11 +1,12 @@
 /** The chart's hook before an upgrade. test/compat/kubernetes/pods.test.ts runs it on real pods. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { check, probe } from '../../examples/deploy/chart/files/check-rollout.mjs'
+import { check, probe, serves } from '../../examples/deploy/chart/files/check-rollout.mjs'
 
-const STATES: Record<string, string> = { '+': 'ready', '!': 'unready', '-': 'down', '?': 'silent' }
+/** `x` is a ready pod whose probe a network policy refuses. */
+const STATES = { '+': 'ready', '!': 'unready', '-': 'down', '?': 'silent', x: 'down' }
 const ROLLOUT = { REPLICAS: '3', STRATEGY: 'RollingUpdate', CHECKSUM: 'new', LIVE_CHECKSUM: 'old' }
 const NO_RESTART = { CHECKSUM: 'old' }
 const FORMER = { FORMER_NAME: 'shop', CHART: 'a', LIVE_FORMER_PEERS: 'shop-0.shop-peers.ns.svc' }
@@ -18,6 +19,7 @@ function verdictOf(history: string, env: object): Promise<string | null> {
   const LIVE_PEERS = [...states()].map((_, at) => `pod-${at}.peers`).join(' ') || undefined
   const io = {
     probe: async (host: string) => STATES[states().charAt(Number(host.charAt(4)))],
+    serves: async () => /[+x]/.test(states()),
     sleep: async (ms: number) => {
       nowMs += ms
     },
@@ -56,6 +58,7 @@ test.each([
   ['a rollout while a pod comes and goes', `${'+++ ++- '.repeat(40)}+++`, {}, 'still restarting'],
   ['a rollout of five pods beside two dead pods', '-+-++', { REPLICAS: '5' }, 'pod-0 pod-2.'],
   ['a rollout behind a network policy', '??-', {}, 'port 9150'],
+  ['a rollout behind a policy that refuses connections', '-xx', {}, 'port 9150'],
   ['the removal of pods beside a dead pod', '++-++', NO_RESTART, 'not ready: pod-2.'],
   ['the removal of pods in a rollout', '+++++', {}, 'an upgrade of its own, and wait until'],
   ['a new name', '', FORMER, 'fullnameOverride to shop'],
@@ -85,4 +88,16 @@ test('tells a pod that is down from a connection that a mesh cuts', async () => 
     expect(await probe('127.0.0.1', port)).toBe(state)
   await once(server.close(), 'close')
   expect(await probe('127.0.0.1', port)).toBe('down')
+})
+
+test('counts only a reply as proof that the Service has a ready pod', async () => {
+  const replies = ['VERSION 1.6.45\r\n', '']
+  const server = createTcpServer((socket) => socket.resume().end(replies.shift() ?? ''))
+  onTestFinished(() => void server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { port } = server.address() as AddressInfo
+  expect(await serves('127.0.0.1', port)).toBe(true)
+  expect(await serves('127.0.0.1', port)).toBe(false)
+  await once(server.close(), 'close')
+  expect(await serves('127.0.0.1', port)).toBe(false)
 })

@@ -72,6 +72,8 @@ describe.skipIf(!hasHelm())('the chart', () => {
     [{ runAs: 0 }, 'runAs'],
     [{ runAs: true }, 'runAs'],
     [{ extraEnvVars: [{ name: 'MEMCACHED_EXTRA_FLAGS' }] }, 'belongs to the chart'],
+    [{ extraEnvVars: [{ name: 'MEMCACHED_PASSWORD' }] }, 'set login.enabled=true'],
+    [{ extraEnvVars: [{ name: 'RAFTCACHED_AUTH_FILE' }] }, 'set login.enabled=true'],
     [{ replicas: 2 }, 'replicas'],
     [{ replicas: 7 }, 'replicas'],
     [{ memory: '256Mi' }, 'memory'],
@@ -165,7 +167,6 @@ describe.skipIf(!hasHelm())('the chart', () => {
     const chart = chartBeside({ StatefulSet: { sessions } })
     await expect(rendered({}, [], chart)).rejects.toThrow(/require a login.*login.enabled=false/)
     await rendered({ login: { enabled: false } }, [], chart)
-    await rendered({ extraEnvVars: [{ name: 'RAFTCACHED_AUTH_FILE', value: '/a' }] }, [], chart)
     const secrets = chartBeside({
       Secret: { both: { data: { users: 'YQ==' } }, key: { data: {} } },
     })
@@ -173,15 +174,20 @@ describe.skipIf(!hasHelm())('the chart', () => {
     await rendered({ existingSecret: 'key' }, [], secrets)
   })
 
-  test('tells its hook which pods Kubernetes has accepted', async () => {
-    const { find, check } = await rendered({})
-    expect(JSON.stringify(check.spec.containers[0].env)).not.toContain('APPLIED_CHECKSUM')
-    for (const [sessions, value] of [
-      [find('StatefulSet'), find('ConfigMap').data.checksum],
-      [{ metadata: {} }, 'none'],
+  test('tells its hook which pods Kubernetes has accepted, unless the ConfigMap does', async () => {
+    const { find } = await rendered({})
+    const [servers, map] = [find('StatefulSet'), find('ConfigMap')]
+    for (const [sessions, peers, value] of [
+      [undefined, undefined, undefined],
+      [servers, map, undefined],
+      [{ metadata: {} }, { data: {} }, undefined],
+      [servers, { data: { checksum: 'refused' } }, map.data.checksum],
+      [{ metadata: {} }, map, 'none'],
     ]) {
-      const next = await rendered({ memory: 64 }, [], chartBeside({ StatefulSet: { sessions } }))
-      expect(next.check.spec.containers[0].env).toContainEqual({ name: 'APPLIED_CHECKSUM', value })
+      const live = { StatefulSet: { sessions }, ConfigMap: { 'sessions-peers': peers } }
+      const { check } = await rendered({ memory: 64 }, [], chartBeside(live))
+      const applied = check.spec.containers[0].env.find(({ name }) => name === 'APPLIED_CHECKSUM')
+      expect(applied?.value).toBe(value)
     }
   })
 
@@ -198,6 +204,7 @@ describe.skipIf(!hasHelm())('the chart', () => {
   test.each([
     [{ limits: { cpu: '200m' } }, 'cpu', '200m 200m', '50m 200m'],
     [{ limits: { cpu: 0.04 } }, 'cpu', '0.04 0.04', '0.04 0.04'],
+    [{ limits: { cpu: '' }, requests: { cpu: '' } }, 'cpu', '250m undefined', '50m undefined'],
     [{ limits: { cpu: 2 } }, 'cpu', '250m 2', '50m 2'],
     [{ requests: { memory: '1Gi' } }, 'memory', '1Gi 1Gi', '128Mi 256Mi'],
     [{ requests: { memory: '720M' } }, 'memory', '720M 709Mi', '128Mi 256Mi'],

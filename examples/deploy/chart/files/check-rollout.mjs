@@ -9,6 +9,7 @@
 import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { get } from 'node:http'
+import { connect } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 
 /** Outlasts the restart of a pod, and the 30 s for which DNS may name its former address. */
@@ -35,7 +36,19 @@ export async function probe(name, port = 9150) {
   }
 }
 
-const IO = { probe, sleep: (ms) => delay(ms), nowMs: () => performance.now() }
+/** Whether a server answers behind the Service, which leads only to ready pods. */
+export async function serves(host, port = 11211) {
+  const socket = connect({ host, port, signal: AbortSignal.timeout(PROBE_MS) })
+  socket.write('version\r\n')
+  try {
+    for await (const _reply of socket) return true
+  } catch {
+    // A Service without ready pods refuses or drops the connection.
+  }
+  return false
+}
+
+const IO = { probe, serves, sleep: (ms) => delay(ms), nowMs: () => performance.now() }
 
 const majorityOf = (pods) => Math.floor(pods.length / 2) + 1
 
@@ -48,7 +61,6 @@ function hasNoMajority(pods) {
 
 /** @returns why the upgrade must wait; null if it may begin. */
 function whyUnsafe(pods, replicas, restarts) {
-  if (hasNoMajority(pods)) return null
   const staying = pods.slice(0, replicas)
   const spare = staying.length - majorityOf(pods)
   if (restarts && spare < 1)
@@ -89,7 +101,9 @@ export async function check(env, io = IO) {
   for (;;) {
     const look = async (host) => ({ name: host.split('.')[0], state: await io.probe(host) })
     const pods = await Promise.all(hosts.map(look))
-    const why = whyUnsafe(pods, replicas, restarts)
+    // A network policy may refuse the probes, as a pod that is down does.
+    const isOutage = hasNoMajority(pods) && !(await io.serves(env.SERVICE))
+    const why = isOutage ? null : whyUnsafe(pods, replicas, restarts)
     const picture = pods.map(({ state }) => state === 'ready').join()
     const nowMs = io.nowMs()
     if (why !== null || picture !== steady.picture) {
@@ -107,7 +121,7 @@ if (process.env.CHECKSUM) {
   if (why === null) process.exit(0)
   console.error(why)
   console.error(
-    'after a refused rollback, Helm accepts no upgrade until you roll back to the revision that helm history calls deployed',
+    'after a refused rollback, Helm accepts no upgrade until you roll back to the revision that helm history calls deployed; if that rollback is refused too, add --no-hooks',
   )
   process.exit(1)
 }

@@ -71,7 +71,7 @@ The resources of those pods, which take the servers' CPU limit because a quota m
 a list of the root context, the default memory limit, and the given resources.
 */}}
 {{- define "raftcached.auxiliaryResources" -}}
-{{- $limits := dict "memory" (index . 1) "cpu" (((first .).Values.resources).limits).cpu }}
+{{- $limits := dict "memory" (index . 1) "cpu" ((((first .).Values.resources).limits).cpu | default nil) }}
 {{- include "raftcached.resources" (list (dict "requests" (dict "cpu" "50m" "memory" "128Mi") "limits" $limits) (last .)) }}
 {{- end }}
 

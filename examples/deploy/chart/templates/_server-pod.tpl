@@ -42,6 +42,9 @@ spec:
         {{- if regexMatch "^(POD_IP|MEMCACHED_EXTRA_FLAGS|RAFTCACHED_(PEERS|SERVER|KEEP|KEEP_ID|EXCEPT|EXCEPT_SUFFIX))$" .name }}
         {{- fail (printf "extraEnvVars has %s, whose setting belongs to the chart: use the chart's values or extraArgs instead" .name) }}
         {{- end }}
+        {{- if regexMatch "^(RAFTCACHED_AUTH_FILE|MEMCACHED_PASSWORD(_FILE)?)$" .name }}
+        {{- fail (printf "extraEnvVars has %s, but the hooks and the backups would lack that login: set login.enabled=true instead" .name) }}
+        {{- end }}
         - {{ merge (include "raftcached.texts" (list (pick . "value")) | fromJson) . | toJson }}
         {{- end }}
       ports:

@@ -65,8 +65,7 @@ A parent or another alias may have a ConfigMap of the same name. The chart of 0.
 {{- end }}
 {{- end }}
 {{- $servers := include "raftcached.live" (list . "apps/v1" "StatefulSet" (include "raftcached.name" .)) }}
-{{- $variable := quote "RAFTCACHED_AUTH_FILE" }}
-{{- if and (contains $variable $servers) (not (contains $variable (toJson .Values.extraEnvVars))) }}
+{{- if contains (quote "RAFTCACHED_AUTH_FILE") $servers }}
 {{- fail (print "the pods require a login, " $advice) }}
 {{- end -}}
 unset
@@ -173,6 +172,13 @@ Kubernetes refuses a request above its limit, so a default yields to a given val
 {{- $given := last . | default dict }}
 {{- $givenLimits := include "raftcached.texts" (list $given.limits) | fromJson }}
 {{- $givenRequests := include "raftcached.texts" (list $given.requests) | fromJson }}
+{{- range $quantities := list $givenLimits $givenRequests }}
+{{- range $key, $quantity := $quantities }}
+{{- if eq $quantity "" }}
+{{- $_ := unset $quantities $key }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- $requests := include "raftcached.texts" (list $default.requests (pick $givenLimits "memory") $givenRequests) | fromJson }}
 {{- $limits := include "raftcached.texts" (list $default.limits $givenLimits) | fromJson }}
 {{- range $key, $limit := $limits }}

@@ -35,9 +35,15 @@ spec:
             - name: LIVE_CHECKSUM
               valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: checksum, optional: true } }
             {{- with include "raftcached.live" (list . "apps/v1" "StatefulSet" $name) | fromJson }}
-            # Helm changes the ConfigMap even if Kubernetes then refuses the StatefulSet.
-            - { name: APPLIED_CHECKSUM, value: {{ dig "metadata" "annotations" "raftcached/checksum" "none" . | quote }} }
+            {{- $applied := dig "metadata" "annotations" "raftcached/checksum" "none" . }}
+            {{- $map := include "raftcached.live" (list $ "v1" "ConfigMap" (print $name "-peers")) | fromJson }}
+            {{- /* A rollback reuses this Job, so it must not carry a checksum that the ConfigMap keeps current. */}}
+            {{- if ne $applied (dig "data" "checksum" "none" $map) }}
+            # Helm has changed the ConfigMap, but Kubernetes has refused the StatefulSet.
+            - { name: APPLIED_CHECKSUM, value: {{ quote $applied }} }
             {{- end }}
+            {{- end }}
+            - { name: SERVICE, value: {{ $name }}.{{ .Release.Namespace }}.svc }
             - { name: LOGIN, value: '{{ include "raftcached.login" . }}' }
             - name: LIVE_LOGIN
               valueFrom: { configMapKeyRef: { name: {{ $name }}-peers, key: login, optional: true } }
