@@ -19,7 +19,7 @@ import { ServiceManager } from '../../support/service-manager.ts'
 import { APPLICATIONS, ask, drawId, sessionRequest } from '../../support/sites/applications.ts'
 import { FRAMEWORKS, type Framework, Site } from '../../support/sites/site.ts'
 import { startRealMemcached } from '../copy/servers.ts'
-import { dryRunFlags } from './servers.ts'
+import { dryRun } from './servers.ts'
 
 const MIB = 2 ** 20
 const LIMIT_MIB = 64
@@ -80,7 +80,7 @@ async function survey(framework: Framework) {
   const site = startSite(framework, port)
   await site.logIn('user', USER_COUNT)
   expect(site.failures).toEqual([])
-  const flags = await dryRunFlags(port)
+  const { flags } = await dryRun(port)
   const { prefix, idLength } = APPLICATIONS[framework]
   const value = await withClient(port, async (client) => {
     const line = await client.request('lru_crawler metadump hash\r\n')

@@ -1,7 +1,7 @@
 /**
  * One generated site runs against memcached, and against the command that the dry run prints. The store
  * must refuse no page that memcached serves, return no outdated value, and log out no active user whom
- * memcached keeps.
+ * memcached keeps. If the dry run warns of a second program's sessions, the operator persists them.
  *
  * An active user visits once in each round. The operator acts between the rounds. Both servers are
  * flushed, but only the store is restarted: a restarted memcached would excuse every logout. Only
@@ -15,7 +15,7 @@ import { APPLICATIONS, type ApplicationName, drawId } from '../../support/sites/
 import { startCopy, startRealMemcached } from '../copy/servers.ts'
 import { FRAGMENT_PREFIX, GeneratedSite, Installation, type Outcome } from './generated-site.ts'
 import { Operator } from './operator.ts'
-import { dryRunFlags } from './servers.ts'
+import { dryRun } from './servers.ts'
 
 const LIMIT_MIB = 8
 /** The sessions that crawlers create in a round. */
@@ -46,8 +46,8 @@ for (let seed = firstSeed; seed <= lastSeed; seed++) {
     const [later = 'Django', ...known] = dice.shuffle(KNOWN)
     const run = await move(dice, [...known.slice(0, knownCount), ...unknown])
     expect
-      .soft(run.flags.includes('--volatile-cache'), 'the cache is volatile')
-      .toBe(unknown.length === 0)
+      .soft(run.printed.includes('--volatile-cache'), 'the cache is volatile')
+      .toBe(knownCount > 0)
     expect.soft(run.flags.includes('--persist-sessions')).toBe(unknown.length > 0)
 
     if (knownCount > 0) {
@@ -84,7 +84,12 @@ async function move(dice: Dice, applications: readonly ApplicationName[]) {
   const theirs = new Installation(memcached.port)
   for (let count = 0; count < ROUNDS_BEFORE_MOVE; count++)
     await theirs.serve(site.nextRound(CRAWLER_BYTES))
-  const flags = await dryRunFlags(memcached.port)
+  const { flags: printed, output } = await dryRun(memcached.port)
+  // The operator knows that the keys in this warning are sessions.
+  const isWarned = /may be another program's\s+sessions/.test(output)
+  const flags = printed.map((flag) =>
+    isWarned && flag === '--volatile-cache' ? '--persist-sessions' : flag,
+  )
   const store = await startStandalone(...flags)
   const copy = await startCopy(store, 'import', '--from-memcached', memcached.address).ended
   expect(copy.code, copy.stderr).toBe(0)
@@ -127,7 +132,7 @@ async function move(dice: Dice, applications: readonly ApplicationName[]) {
     operator.history.push('flush_all')
     await Promise.all([theirs.flush(), ours.flush(keptPrefixes)])
   }
-  return { site, flags, operator, counts, round, flush }
+  return { site, printed, flags, operator, counts, round, flush }
 }
 
 /** @param application The one whose sessions change their class. */

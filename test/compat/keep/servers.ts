@@ -11,11 +11,11 @@ export function argumentsOf(command: string): string[] {
   return args
 }
 
-/** The flags of `raftcached serve` that the dry run prints, except the port and the data directory. */
-export async function dryRunFlags(memcachedPort: number): Promise<string[]> {
+/** @returns the output, and the flags of `raftcached serve` in it, except the port and the data directory. */
+export async function dryRun(memcachedPort: number): Promise<{ output: string; flags: string[] }> {
   const source = ['--from-memcached', `127.0.0.1:${memcachedPort}`]
-  const { stdout } = await runCli('client', ['import', ...source, '--dry-run'])
+  const { stdout, stderr } = await runCli('client', ['import', ...source, '--dry-run'])
   const args = argumentsOf(/^This command fits: (.*)/m.exec(stdout)?.[1] ?? '')
   expect(args.slice(0, 3)).toEqual(['serve', '-p', `${memcachedPort}`])
-  return args.slice(3, args.indexOf('--data'))
+  return { output: stdout + stderr, flags: args.slice(3, args.indexOf('--data')) }
 }
