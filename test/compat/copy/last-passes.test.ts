@@ -31,7 +31,10 @@ async function fillCache(port: number): Promise<void> {
   socket.destroy()
 }
 
-/** `afterListing` runs once, after the second listing from now, so only a later pass can copy its writes. */
+/**
+ * `afterListing` runs once, after the last listing that a pass is sure to follow, so only a later pass can copy
+ * its writes. With a watch, that is the second listing from now; otherwise, the first.
+ */
 async function prepare(flags: string[] = []) {
   const [from, to] = await Promise.all([startRealMemcached(flags), startRealMemcached()])
   const [source, target, old] = [peerAt(from.port), peerAt(to.port), binaryClient(from.port)]
@@ -54,11 +57,13 @@ async function prepare(flags: string[] = []) {
   const transfer = await Transfer.start(run, { source, target, selection, statePath })
   const list = source.list.bind(source)
   const listings = vi.spyOn(source, 'list')
-  const afterListing = (work: () => Promise<unknown>) =>
-    listings.mockImplementationOnce(list).mockImplementationOnce(async (...args) => {
+  const afterListing = (work: () => Promise<unknown>, isWatched = true) => {
+    if (isWatched) listings.mockImplementationOnce(list)
+    listings.mockImplementationOnce(async (...args) => {
       await list(...args)
       await work()
     })
+  }
   return { source, target, transfer, listings, afterListing, old, fresh: binaryClient(to.port) }
 }
 
@@ -73,7 +78,7 @@ test.each([
     for (const key of ['s:new', odd, 's:changed', 'p:new']) await old.set(key, 'b')
     await old.delete('s:deleted')
     await old.touch('s:touched', 6_000)
-  })
+  }, isWatched)
   await transfer.converge()
   expect(listings.mock.calls.length === 2 && keyLists.mock.calls.length > 0).toBe(isWatched)
   const keys = ['s:same', 's:new', odd, 's:changed', 's:deleted', 'p:new']
