@@ -59,13 +59,15 @@ describe.each([{ isVolatile: true }, ...ON_DISK])('one server with %j', (mode) =
   }
 
   test('keeps users who only read their sessions, through crawlers and a power loss', async () => {
-    const { logIn, crawl, found, restart, store, server } = await start()
+    const { logIn, crawl, found, restart, store, server, cluster } = await start()
     await logIn()
     await crawl('a', 3 * CAPACITY)
     await restart()
     await crawl('b', 3 * CAPACITY)
     await store(keys('page', 100))
     expect([await found(USERS), await found(keys('page', 100))]).toEqual([50, 100])
+    // A volatile write does not wait for the logged evictions that make room for its item.
+    await cluster.pass(100)
     expect(totalOf(server.replica?.allItems ?? expect.unreachable(), 'bytes')).toBeLessThanOrEqual(
       MIB,
     )
