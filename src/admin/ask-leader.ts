@@ -84,8 +84,14 @@ export async function changeShardOf(
   formerShard = 0,
 ): Promise<void> {
   let shard = formerShard
+  let last: Awaited<ReturnType<typeof fetchShards>> | null = null
   const ask = async () => {
-    const { status, shards } = await fetchShards(cluster)
+    // The asked server stops if it is the one that was removed, so remember the leaders.
+    const { status, shards } = await fetchShards(cluster).catch((error: Error) => {
+      if (!last || error instanceof LoginError) throw error
+      return last
+    })
+    if (shards.every(({ leader }) => leader !== null)) last = { status, shards }
     // A removed server is no longer listed, so remember its shard.
     shard = shards.find(({ members }) => members.includes(server))?.shard ?? shard
     const known = shards.find((each) => each.shard === shard)

@@ -124,6 +124,21 @@ test('raftcached remove removes a server, even the leader, but not below the min
   for (const server of cluster.servers) await load.check(server)
 })
 
+test('raftcached remove succeeds at the server that it removes', { timeout: 60_000 }, async () => {
+  cluster = stopAfterTest(await TestCluster.start(4))
+  const leader = await cluster.leader()
+  const follower = cluster.servers.find((server) => server !== leader) ?? expect.unreachable()
+  const id = await idOf(follower)
+  const { stdout } = await runCli('store', [
+    'remove',
+    id,
+    '--server',
+    `127.0.0.1:${follower.cport}`,
+  ])
+  expect(stdout).toBe(`server ${id} is out of the cluster\n`)
+  await eventually('its end', () => follower.process?.exitCode === 0)
+})
+
 test('a rolling restart under load: nothing is refused', { timeout: 60_000 }, async () => {
   cluster = stopAfterTest(await TestCluster.start(3))
   const load = new Load(cluster)

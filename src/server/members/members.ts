@@ -126,7 +126,7 @@ export class Members {
    * @returns why the server is still a member; null if it is not.
    */
   remove(id: ServerId, isForced = false): string | null {
-    const { log, config } = this.#raft
+    const { config } = this.#raft
     const isMember = memberOf(config, id) !== undefined
     if (isMember || this.#leaving.has(id)) this.#leaving.set(id, this.#nowMs + LEAVING_MS)
     if (isForced) this.#forced.add(id)
@@ -134,12 +134,21 @@ export class Members {
     if (!isMember) {
       const isLost = config.lost?.some((server) => server.id === id) === true
       if (isLost) this.#raft.proposeConfig(withoutLoss(config, id))
-      const isCommitted = !isLost && (log.config?.index ?? 0) <= log.commitIndex
-      return isCommitted ? null : 'the change is not committed yet'
+      return !isLost && this.isOut(id) ? null : 'the change is not committed yet'
     }
     this.change()
     const note = this.#decision?.notes.get(id)
     return note ? forDisplay(note).text : (this.#decision?.why ?? '')
+  }
+
+  isLeaving(id: ServerId): boolean {
+    return this.#leaving.has(id)
+  }
+
+  /** Whether the configuration lacks this server, and is committed. */
+  isOut(id: ServerId): boolean {
+    const { log, config } = this.#raft
+    return !memberOf(config, id) && (log.config?.index ?? 0) <= log.commitIndex
   }
 
   markStopping(id: ServerId): void {

@@ -77,6 +77,8 @@ export class Admin {
     prepare(lists: EvictionLists, commit: () => Changed): Changed | null
   } | null = null
   readonly #options: AdminOptions
+  /** The servers whose removal was requested, and which have not been told to stop. */
+  readonly #removing = new Set<ServerId>()
   #onDeposed = (): void => {}
 
   constructor(options: AdminOptions) {
@@ -99,9 +101,30 @@ export class Admin {
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isOut: false, why: whyNotLeader(raft.leaderId) }
     const why = this.#options.members.remove(id, isInsisted)
-    if (why !== null) return { isOut: false, why }
-    this.#options.send({ type: 'leave', from: raft.id, to: id, term: raft.term })
+    if (why !== null) {
+      this.#removing.add(id)
+      return { isOut: false, why }
+    }
+    this.#tellToStop(id)
     return { isOut: true, why: `server ${id} is not a member` }
+  }
+
+  /**
+   * Tells a server to stop as soon as its removal is committed. That server gets no more heartbeats,
+   * so it would lose its leader before the next request, and would refuse its clients' writes.
+   */
+  completeRemovals(): void {
+    const { raft, members } = this.#options
+    for (const id of this.#removing) {
+      if (raft.role !== 'leader' || !members.isLeaving(id)) this.#removing.delete(id)
+      else if (members.isOut(id)) this.#tellToStop(id)
+    }
+  }
+
+  #tellToStop(id: ServerId): void {
+    const { raft, send } = this.#options
+    this.#removing.delete(id)
+    send({ type: 'leave', from: raft.id, to: id, term: raft.term })
   }
 
   /** As the leader: removes a server for reassignment. Returns whether the removal is complete. */

@@ -216,6 +216,7 @@ export class ReplicaLoop {
     const tickMs = this.#nowMs
     openRequests.expire(tickMs)
     maintenance.runDue(tickMs, localLog.writtenIndex)
+    this.#options.admin.completeRemovals()
     staleCache.update(proposer.evictAll)
     attached.volatileCache?.refreshTime()
   }
