@@ -42,6 +42,8 @@ import type { RoleChanges } from './role-changes.ts'
 
 /** How often a follower that cannot save its vote asks for the commit index. */
 const COMMIT_QUERY_MS = 100
+/** A leader's turn waits at most this long for pending input to be processed. */
+const INPUT_MS_MAX = 25
 
 export interface ReplicaLoopOptions {
   readonly clock: Clock
@@ -84,6 +86,7 @@ export class ReplicaLoop {
   readonly #options: ReplicaLoopOptions
   #isPumping = false
   #isPumpDue = false
+  #dueSinceMs = Number.POSITIVE_INFINITY
   #pumping: Promise<void> = Promise.resolve()
   /** Whether input arrived while the loop waited for the disk. */
   #isPumpMissed = false
@@ -97,9 +100,19 @@ export class ReplicaLoop {
 
   /** Schedules a turn, after all pending input has been processed. */
   wake(): void {
-    if (this.#isPumpDue) return
+    if (this.#isPumpDue) return this.#maybeTurnEarly()
     this.#isPumpDue = true
+    this.#dueSinceMs = this.#nowMs
     this.#options.timers.soon(this.#turn)
+  }
+
+  /** A burst of requests must not delay a leader's heartbeats until its followers suspect it. */
+  #maybeTurnEarly(): void {
+    if (this.#options.raft.role !== 'leader') return
+    if (this.#nowMs - this.#dueSinceMs < INPUT_MS_MAX) return
+    this.#dueSinceMs = Number.POSITIVE_INFINITY
+    // The caller may be in the middle of a request, so the turn waits until the caller has returned.
+    void Promise.resolve().then(this.#turn)
   }
 
   /** Like `wake`, but runs the turn at once if no other input could join it. */
