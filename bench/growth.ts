@@ -13,7 +13,7 @@ import { TestStandalone } from '../test/support/standalone.ts'
 import { TestTokenCluster } from '../test/support/token-cluster.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
 import { DAY_S, Load, longestStall, SESSION_PREFIX } from './growth/load.ts'
-import { awaitIdleMachine } from './idle-machine.ts'
+import { awaitIdleServers } from './idle-servers.ts'
 import { say } from './measure.ts'
 import { readResidentBytes } from './proc.ts'
 import { runCommand } from './run-command.ts'
@@ -111,7 +111,7 @@ async function measureCluster(limitMib: number): Promise<Column> {
     for (const server of cluster.servers) cluster.startServer(server)
     await cluster.ready(READY_MS)
   })
-  await awaitIdleMachine()
+  await awaitIdleServers([cluster])
   return { ...(await measure(await leader())), wiped, start }
 }
 

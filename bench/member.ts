@@ -13,7 +13,7 @@ import { withClient } from '../test/support/items.ts'
 import { placeOf } from '../test/support/other-build.ts'
 import { TestTokenCluster } from '../test/support/token-cluster.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
-import { awaitIdleMachine } from './idle-machine.ts'
+import { awaitIdleServers } from './idle-servers.ts'
 import { say } from './measure.ts'
 import { runCommand } from './run-command.ts'
 import { markdownTable } from './table.ts'
@@ -48,6 +48,7 @@ await runCommand('bench member', async () => {
   }
   for (let round = 0; round < flags.rounds; round++) {
     for (const { title, cluster, results } of rows) {
+      await awaitIdleServers(rows.map((row) => row.cluster))
       results.push(await measureCrash(cluster))
       process.stderr.write(`${title}: ${JSON.stringify(results.at(-1))}\n`)
     }
@@ -90,7 +91,6 @@ async function startCluster(place: Place, isFull: boolean): Promise<TestTokenClu
 }
 
 async function measureCrash(cluster: TestTokenCluster): Promise<Result> {
-  await awaitIdleMachine()
   const [, member] = await cluster.leaderAndFollowers()
   const increment = (): Promise<string> =>
     withClient(member.cport, (client) => client.request('incr session:count 1\r\n'))
