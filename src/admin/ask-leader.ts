@@ -91,10 +91,10 @@ export async function changeShardOf(
       if (!last || error instanceof LoginError) throw error
       return last
     })
-    if (shards.every(({ leader }) => leader !== null)) last = { status, shards }
     // A removed server is no longer listed, so remember its shard.
     shard = shards.find(({ members }) => members.includes(server))?.shard ?? shard
     const known = shards.find((each) => each.shard === shard)
+    if (known?.leader) last = { status, shards }
     return known ? askLeaderOf(cluster, status, known, request, whyNotDone) : `no shard ${shard}`
   }
   await waitUntil(cluster, ask, timeoutMs, say)

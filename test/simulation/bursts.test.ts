@@ -5,7 +5,11 @@ import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
 
 /** Reads a request every 5 ms. Returns by how much Raft's deadline was missed at worst. */
-async function burst({ world }: SmallCluster, server: ServerProcess | null | undefined, ms: number) {
+async function burst(
+  { world }: SmallCluster,
+  server: ServerProcess | null | undefined,
+  ms: number,
+) {
   const { batching, raft } = server?.replica ?? expect.unreachable()
   let lateMs = 0
   for (let leftMs = ms; leftMs > 0; leftMs -= 5) {

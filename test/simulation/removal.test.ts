@@ -33,14 +33,25 @@ test('a server is not told while its removal is uncommitted', async () => {
   expect(told).toEqual([])
 })
 
-test('an expired request does not stop a server that is later reassigned', async () => {
+test('an abandoned request does not stop a server that is then reassigned', async () => {
   const { cluster, leader, follower, remove, told } = await start(3)
   expect(remove()?.why).toContain('would leave 2 voters')
-  await cluster.pass(3_000)
+  await cluster.pass(500)
   const reassign = () => leader.replica?.admin.removeForReassignment(follower?.id ?? '') === true
   expect(reassign()).toBe(false)
   await cluster.pass(1_000)
   expect(reassign()).toBe(true)
   await cluster.pass(100)
+  expect(told).toEqual([])
+})
+
+test('an expired request does not stop a server that later leaves for another reason', async () => {
+  const { cluster, leader, follower, remove, told } = await start(3)
+  expect(remove()?.why).toContain('would leave 2 voters')
+  await cluster.pass(3_000)
+  const { members } = leader.replica ?? expect.unreachable()
+  members.remove(follower?.id ?? '', true)
+  await cluster.pass(1_000)
+  expect(members.isOut(follower?.id ?? '')).toBe(true)
   expect(told).toEqual([])
 })

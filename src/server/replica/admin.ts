@@ -130,6 +130,7 @@ export class Admin {
   /** As the leader: removes a server for reassignment. Returns whether the removal is complete. */
   removeForReassignment(id: ServerId): boolean {
     this.#begin()
+    this.#removing.delete(id)
     return this.#options.members.remove(id, true) === null
   }
 

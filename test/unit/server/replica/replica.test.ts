@@ -668,6 +668,8 @@ describe('removals', () => {
     })
     expect(member.sent('leave')).toEqual([])
     await acknowledge()
+    expect(member.sent('leave').map(({ to }) => to)).toEqual(['c'])
+    // The message may have been lost, so a repeated request repeats the message.
     expect(member.replica.admin.remove('c').isOut).toBe(true)
     await member.machine.advance()
     expect(member.sent('leave').map(({ to }) => to)).toEqual(['c'])
