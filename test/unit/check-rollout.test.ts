@@ -6,7 +6,13 @@ import { expect, onTestFinished, test } from 'vitest'
 import { check, probe, serves } from '../../examples/deploy/chart/files/check-rollout.mjs'
 
 /** `x` is a ready pod whose probe a network policy refuses. */
-const STATES = { '+': 'ready', '!': 'unready', '-': 'down', '?': 'silent', x: 'down' }
+const STATES: Record<string, string> = {
+  '+': 'ready',
+  '!': 'unready',
+  '-': 'down',
+  '?': 'silent',
+  x: 'down',
+}
 const ROLLOUT = { REPLICAS: '3', STRATEGY: 'RollingUpdate', CHECKSUM: 'new', LIVE_CHECKSUM: 'old' }
 const NO_RESTART = { CHECKSUM: 'old' }
 const FORMER = { FORMER_NAME: 'shop', CHART: 'a', LIVE_FORMER_PEERS: 'shop-0.shop-peers.ns.svc' }

@@ -186,7 +186,9 @@ describe.skipIf(!hasHelm())('the chart', () => {
     ]) {
       const live = { StatefulSet: { sessions }, ConfigMap: { 'sessions-peers': peers } }
       const { check } = await rendered({ memory: 64 }, [], chartBeside(live))
-      const applied = check.spec.containers[0].env.find(({ name }) => name === 'APPLIED_CHECKSUM')
+      const applied = check.spec.containers[0].env.find(
+        ({ name }: { name: string }) => name === 'APPLIED_CHECKSUM',
+      )
       expect(applied?.value).toBe(value)
     }
   })

@@ -121,7 +121,7 @@ if (process.env.CHECKSUM) {
   if (why === null) process.exit(0)
   console.error(why)
   console.error(
-    'after a refused rollback, Helm accepts no upgrade until you roll back to the revision that helm history calls deployed; if that rollback is refused too, add --no-hooks',
+    'after a refused rollback, Helm accepts no upgrade until you roll back to the revision that last changed the pods, even if helm history calls it failed; add --no-hooks only if that revision is refused too',
   )
   process.exit(1)
 }
