@@ -125,7 +125,7 @@ export function strangersIn(round: PeerRound, cluster: string): Stranger[] {
     const state = stateIn(reply)
     const other = state?.cluster && originOf(state.cluster)
     if (!other || other === cluster) return []
-    const text = `the peer ${addressText(reply.name)} has the data of cluster ${other}, and this server that of cluster ${cluster}: decide which data to keep, and start the other servers with empty data directories`
+    const text = `the peer ${addressText(reply.name)} has the data of cluster ${other}, and this server that of cluster ${cluster}: decide which cluster to keep, and restart the other cluster's servers with their data directories moved aside`
     return [{ text, hasLeader: state.hasLeader }]
   })
 }

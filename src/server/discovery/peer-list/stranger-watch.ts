@@ -2,8 +2,11 @@
  * Notices listed peers that belong to another cluster, as after several single servers were given
  * `--peers`, or after a restore into one of the directories. Clients would reach both clusters.
  *
- * A member stops if such strangers outnumber it (`judgeShare`), or if it is alone and a stranger has a
- * leader. It records nothing, because the operator may choose its data, so every start asks again.
+ * A member stops if such strangers outnumber it (`judgeShare`). A sole member also stops for any
+ * stranger at its start, and later for a stranger with a leader: a stranger without a leader may be a
+ * newcomer that is loading its data, and that would serve in this member's place.
+ *
+ * A member records nothing, because the operator may choose its data, so every start asks again.
  */
 import { FULL_LOOKUP_MS } from '../../../io/find-ips.ts'
 import type { Io, Timer } from '../../../io/io.ts'
@@ -36,6 +39,7 @@ export class StrangerWatch {
   readonly #options: StrangerWatchOptions
   /** From then on, a sole member stops for a stranger with a leader; null while there is none. */
   #yieldsAtMs: number | null = Number.NEGATIVE_INFINITY
+  #isFirstRound = true
   #timer: Timer | null = null
   #isStopped = false
 
@@ -67,6 +71,7 @@ export class StrangerWatch {
     }
     await Promise.all(peerList.askEach(lookupMs).map((asked) => asked.then(add)))
     onDecided()
+    this.#isFirstRound = false
     if (this.#isStopped) return
     const strangers = strangersIn(replies, cluster)
     this.conditions = strangers.map(({ text }) => ({ code: 'foreignData' as const, text }))
@@ -85,7 +90,7 @@ export class StrangerWatch {
     // A cluster of several members goes on, because the stranger is the newcomer.
     const yields = isDue && config().members.length === 1
     const rival = strangersIn(replies, cluster).find(
-      ({ hasLeader }) => isOutnumbered || (yields && hasLeader),
+      ({ hasLeader }) => isOutnumbered || (yields && (hasLeader || this.#isFirstRound)),
     )
     if (!rival || this.#isStopped) return
     this.stop()

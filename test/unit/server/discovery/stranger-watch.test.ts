@@ -59,6 +59,7 @@ class Member {
 
 test.each<[number, Peer[]]>([
   [1, ['led', 'down']],
+  [1, ['stranger', 'down']],
   [1, ['stranger', 'stranger']],
   [3, ['stranger', 'stranger']],
   [1, ['stranger', 'stranger', 'down']],
@@ -73,8 +74,7 @@ test.each<[number, Peer[]]>([
 test.each<[number, Peer[], number]>([
   [1, ['down', 'down'], 0],
   [1, ['empty', 'empty'], 0],
-  [1, ['stranger', 'down'], 1],
-  [1, ['twin', 'twin'], 2],
+  [3, ['twin', 'twin'], 2],
   [2, ['own', 'led'], 1],
   [3, ['own', 'led'], 1],
   [3, ['down', 'led'], 1],
@@ -110,6 +110,13 @@ test('a sole member that serves stops only for a stranger that keeps its leader'
   }
   expect(member.failureCount).toBe(0)
   expect((await member.pass(1_000)).failureCount).toBe(1)
+})
+
+test('a sole member that serves goes on beside one stranger that may be loading', async () => {
+  const member = await new Member(1, ['down', 'down']).pass(1_000)
+  member.peers = ['stranger', 'down']
+  expect((await member.pass(60_000)).failureCount).toBe(0)
+  expect(member.watch.conditions).toHaveLength(1)
 })
 
 test('an answer that arrives after the stop has no effect', async () => {
