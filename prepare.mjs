@@ -8,7 +8,7 @@
 import { execSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 
-const { dependencies, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
+const { dependencies = {}, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
 const [purpose] = process.argv.slice(2)
 
 // A global installation passes its settings on to this script, but the build's tools go into the clone.
@@ -57,10 +57,15 @@ if (major < 20 || (major === 20 && minor < 19)) {
   process.exit(1)
 }
 
+const isBuilt = areInstalled(dependencies) && existsSync('dist/bin/store.js')
+
+// The first `npx` in a clone runs this script silently, perhaps beside servers that use the build.
+if (isBuilt && process.env.npm_command === 'exec') process.exit(0)
+
 if (canBuild()) {
   console.error('raftcached: building')
   run('npm run build --silent')
-} else if (purpose !== 'start' || !areInstalled(dependencies) || !existsSync('dist/bin/store.js')) {
+} else if (purpose !== 'start' || !isBuilt) {
   console.error('raftcached: installing dependencies and building')
   run('npm ci --ignore-scripts --include=dev --include=optional --no-audit --no-fund')
   run('npm run build --silent')

@@ -7,14 +7,33 @@ import { expect, test } from 'vitest'
 import { testDirectory } from '../../support/directories.ts'
 import { ROOT } from '../../support/root.ts'
 
-test('npm start announces the build before the compiler runs', async () => {
+function makePackage(): string {
   const cwd = testDirectory()
   const compiler = join(cwd, 'node_modules', 'typescript', 'bin')
   mkdirSync(compiler, { recursive: true })
   writeFileSync(join(compiler, 'tsc'), '')
   writeFileSync(join(cwd, 'package.json'), JSON.stringify({ scripts: { build: 'echo built >&2' } }))
+  return cwd
+}
+
+test('npm start announces the build before the compiler runs', async () => {
+  const cwd = makePackage()
   const args = [join(ROOT, 'prepare.mjs'), 'start']
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd })
   expect(stderr).toContain('raftcached: building\nbuilt\n')
   expect(stdout).toBe('')
+})
+
+test('npx builds only a clone that is not built', async () => {
+  const cwd = makePackage()
+  const prepare = async (command: string): Promise<string> => {
+    const options = { cwd, env: { ...process.env, npm_command: command } }
+    return (await promisify(execFile)(process.execPath, [join(ROOT, 'prepare.mjs')], options))
+      .stderr
+  }
+  expect(await prepare('exec')).toContain('built')
+  mkdirSync(join(cwd, 'dist', 'bin'), { recursive: true })
+  writeFileSync(join(cwd, 'dist', 'bin', 'store.js'), '')
+  expect(await prepare('exec')).toBe('')
+  expect(await prepare('pack')).toContain('built')
 })
