@@ -65,7 +65,7 @@ podAnnotations: {}
 commonLabels: {}
 commonAnnotations: {}
 
-# Set this to false on OpenShift, which assigns the IDs.
+# Set this to false on OpenShift, which assigns the IDs. Outside a parent chart, null means the same.
 runAs: 1000
 
 # With OnDelete, an upgrade restarts no pod, and a pod gets the new values when you delete it.
