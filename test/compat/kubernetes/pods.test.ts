@@ -108,7 +108,7 @@ longDescribe('Kubernetes', () => {
 function chartScenarios(): void {
   const [install, drill, createSecret] = guide('Install')
   const [upgrade, removePrefix, deleteClaims] = guide('Change the values')
-  const [repair] = guide('Repair a pod that is not ready')
+  const [undo, repair] = guide('Repair a pod that is not ready')
   const upgradeAtOnce = upgrade?.replace(' --wait', '')
   const [replaceVolume = ''] = guide('Replace a lost volume')
   const PODS = ['sessions-0', 'sessions-1', 'sessions-2']
@@ -207,9 +207,9 @@ function chartScenarios(): void {
     setValues({ extraArgs: ['--misspelled'] })
     await run(upgradeAtOnce)
     await until('sleep 1; kubectl logs sessions-2 | grep misspelled')
+    await until('sleep 1; kubectl get pod sessions-2 | grep CrashLoopBackOff')
     setValues({ extraArgs: [], memory: 200 })
-    await run(upgrade)
-    await run('kubectl rollout status statefulset/sessions')
+    await run(undo)
     await checkPages('rollout')
     expect(await run(readKey)).toBe(key)
   })
