@@ -105,7 +105,8 @@ const nodeDisk: Disk = {
     try {
       return await readFile(file)
     } catch (error) {
-      if (codeOf(error) === 'ENOENT') return null
+      // A file in /proc gives ESRCH if its process ends during the read.
+      if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ESRCH') return null
       throw error
     }
   },
