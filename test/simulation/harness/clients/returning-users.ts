@@ -10,15 +10,16 @@
  *   `use`, by an image from before `logIn`, and by installing a snapshot. A member gains it by running
  *   for `SPREAD_MS` with a link to a member that has it, if both speak protocol 15. If no member may
  *   have the use, call `logIn` again in place of `check`.
- * - The kept items of other clients, and all their writes in flight, take at most a quarter of the
- *   memory limit, and their evictable keys do not look like sessions. Unread sessions then remain more
- *   than half of the kept bytes. Other evictable items may have any total size.
+ * - The evictable keys of other clients do not look like sessions. They may have any total size.
  * - No other client reads, changes or flushes `session:user-*` or `session:crawler-*`.
  *
  * A session that is already gone when `check` begins is not judged: a recovery may have lost it, or a
- * leader may have had to evict before it could learn anything.
+ * leader may have had to evict before it could learn anything. Nor is any session judged if the other
+ * clients have reused so many sessions that unread sessions can fall below half of the kept bytes.
  */
 import type { Io } from '../../../../src/io/io.ts'
+import { HASHES } from '../../../../src/protocol/cluster/hash-ranges.ts'
+import { isReused, sizeOfAll } from '../../../../src/server/keystore/item-use.ts'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { fail } from '../checks/invariants.ts'
 import { CLIENT_PORT, type ServerProcess } from '../clusters/processes.ts'
@@ -29,6 +30,8 @@ export const USER_COUNT = 6
 export const SPREAD_MS = 4_000
 /** About this many sessions of the crawler fill the memory. */
 const CRAWLER_CAPACITY = 32
+/** Half of the kept bytes, which are about 7/8 of the limit, less the items that are being evicted. */
+const REUSED_SHARE_MAX = 2 / 5
 const REPLY_MS = 5_000
 const END = 'MN\r\n'
 
@@ -71,7 +74,7 @@ export class ReturningUsers {
   async check(waitMs: number = SPREAD_MS): Promise<number> {
     await this.#world.runFor(waitMs)
     const sessions = this.#sessions.filter((key) => this.#isStored(key))
-    if (sessions.length === 0) return 0
+    if (sessions.length === 0 || this.#reusedShare > REUSED_SHARE_MAX) return 0
     await this.#crawl(1, this.#servers)
     const evicted = sessions.filter((key) => !this.#isStored(key))
     if (evicted.length > 0)
@@ -84,6 +87,16 @@ export class ReturningUsers {
     return this.#servers
       .flatMap(({ replica }) => replica ?? [])
       .reduce((a, b) => (a.machine.appliedIndex >= b.machine.appliedIndex ? a : b))
+  }
+
+  /** The share of the memory limit that reused sessions take. No client returns to an unread session. */
+  get #reusedShare(): number {
+    const { machine, proposer } = this.#replica
+    const reused = machine.items.keptIn([0, HASHES - 1]).filter((item) => {
+      const key = machine.items.findKept(item)?.key ?? ''
+      return isReused(item.use) && !/^session:(unread|crawler)-/.test(key)
+    })
+    return sizeOfAll(reused) / proposer.memoryLimitBytes
   }
 
   #isStored(key: string): boolean {
