@@ -504,6 +504,7 @@ export class DiskWatch implements LogReserve {
     const isOutOfInodes =
       freeBytes === 0 && (await io.disk.isOutOfInodes(directory).catch(() => false))
     if (freeBytes === null || this.#isStopped) return
+    const didFitFile = this.#fitsFile
     this.isOutOfInodes = isOutOfInodes
     this.#polledBytes = freeBytes
     this.#polledFileBytes = fileBytes
@@ -511,6 +512,8 @@ export class DiskWatch implements LogReserve {
     this.#newBytes = this.#appendedBytes - appendedBytes
     // Whatever was written during the poll is subtracted from the free space a second time.
     this.#polledLogBytes = compactableBytes + recentBytes + this.#newBytes
+    // Space has been freed, and writes may be waiting only for a new reserve file.
+    if (!didFitFile && this.#fitsFile) this.#allocateAtMs = this.#nowMs
     if (this.#isReportedFull) this.#leftBytes ??= 0
     else if ((this.#file.isAllocated || !this.#hasWriteFailed) && !this.isBlocked)
       this.#leftBytes = null

@@ -147,6 +147,30 @@ test('the reserve file is kept for the log if the disk reports no free space', a
   expect([watched.room, disk.files()]).toEqual(['enough', [FILE]])
 })
 
+test.each([
+  ['has become a segment', (watched) => watched.moveFileTo('data/segment')],
+  ['was deleted for a write that waits', (watched, work) => void watched.withRoom(work.run)],
+])('writes resume as soon as space is freed, if the reserve file %s', async (_, useFile) => {
+  const { machine, disk, watch: watched } = await watchWithFile()
+  const work = seeker()
+  disk.roomBytes = 0
+  await useFile(watched, work)
+  for (let look = 0; look < 4; look++) await machine.advance(LOOK_MS)
+  expect(watched.room).toBe('none')
+  disk.roomBytes = 1e9
+  work.hasRoom = true
+  for (let look = 0; look < 3; look++) await machine.advance(LOOK_MS)
+  expect(watched.room).toBe('enough')
+  expect(disk.bytes(FILE)).toHaveLength(RESERVE_BYTES / 32)
+})
+
+test('the reserve file is not retried at every poll while the reported space is wrong', async () => {
+  const { machine, disk, watch: watched } = await watchWithFile()
+  await watched.moveFileTo('data/segment')
+  for (let look = 0; look < 16; look++) await machine.advance(LOOK_MS)
+  expect([watched.isDiskFull, disk.files()]).toEqual([true, ['data/segment']])
+})
+
 test('a disk without space for the reserve file is detected before a write fails', async () => {
   const {
     machine,
