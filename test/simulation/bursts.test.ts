@@ -26,6 +26,20 @@ test('a leader sends its heartbeats during a burst of requests', async () => {
   expect(await burst(cluster, cluster.leader, 300)).toBeLessThan(40)
 })
 
+test('after a pause, a leader sends its overdue heartbeat before it reads more input', async () => {
+  const { world, leader } = await new SmallCluster().ready(8_000)
+  const { host, replica } = leader ?? expect.unreachable()
+  const { raft } = replica ?? expect.unreachable()
+  host.pause()
+  await world.runFor(100)
+  const missedMs = raft.deadlineMs
+  // The input that has arrived during the pause takes long, so no scheduled turn runs.
+  world.soon = () => {}
+  host.resume()
+  await world.runFor(2)
+  expect(raft.deadlineMs).toBeGreaterThan(missedMs)
+})
+
 test('a follower does not suspect its leader before it has read all input', async () => {
   const cluster = await new SmallCluster().ready(8_000)
   const follower = cluster.servers.find((server) => server !== cluster.leader)

@@ -361,6 +361,9 @@ export class ReplicaLoop {
     this.#timer = this.#options.timers.after(Math.max(1, atMs - this.#nowMs), () => {
       this.#timer = null
       this.wake()
+      // If the timer is late, input has already had its time.
+      this.#dueSinceMs = Math.min(this.#dueSinceMs, atMs)
+      this.#maybeTurnEarly()
     })
   }
 }
