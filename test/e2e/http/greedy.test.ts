@@ -68,6 +68,7 @@ test.each<[string, (wire: Wire) => void]>([
 ])('other clients are served and memory is bounded despite %s', async (kind, want) => {
   const port = served.portOf(leader)
   const before = rssOf(leader)
+  const logStart = served.cluster.log.length
   for (let at = 0; at < MANY; at++) {
     const wire = await Wire.connect(port)
     wires.push(wire)
@@ -89,5 +90,6 @@ test.each<[string, (wire: Wire) => void]>([
     `${kind}: ${((mostBytes - before) / MIB).toFixed(0)} MiB more, slowest ${slowestMs.toFixed(0)} ms`,
   )
   expect(mostBytes - before).toBeLessThan(CLIENT_MEMORY + MORE_BYTES)
-  expect((await served.cluster.leader()).cport).toBe(leader.cport)
+  const { cport } = await served.cluster.leader()
+  expect(cport, served.cluster.log.slice(logStart)).toBe(leader.cport)
 })
