@@ -147,7 +147,7 @@ test('the reserve file is kept for the log if the disk reports no free space', a
   expect([watched.room, disk.files()]).toEqual(['enough', [FILE]])
 })
 
-test.each([
+test.each<[string, (watched: DiskWatch, work: ReturnType<typeof seeker>) => unknown]>([
   ['has become a segment', (watched) => watched.moveFileTo('data/segment')],
   ['was deleted for a write that waits', (watched, work) => void watched.withRoom(work.run)],
 ])('writes resume as soon as space is freed, if the reserve file %s', async (_, useFile) => {
