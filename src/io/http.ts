@@ -25,7 +25,7 @@ const HEADERS_MS = 20_000
 const SLICE_BYTES = 2 * 1024
 /** Bytes parsed per event loop turn, over all connections. Node may need 20 ms for this many. */
 const TURN_BYTES = 64 * 1024
-/** How many paused connections resume per turn. */
+/** How many connections resume, or abort their pipelined requests, per turn. */
 const RESUMED_MAX = 16
 const HTTPS_WANTED = [
   'HTTP/1.1 400 Bad Request',
@@ -98,6 +98,7 @@ export async function listenHttp(
   server.on('connection', (socket) => {
     openCounts.set(socket, 0)
     readInSlices(socket, () => handler.isFull(socket), budget)
+    abortInTurns(socket, () => (openCounts.get(socket) ?? 0) > 1, budget)
     socket.once('close', () => openCounts.delete(socket))
   })
   const handshaking = tls ? requireHandshake(server, tls) : []
@@ -208,6 +209,7 @@ function requireHandshake(server: http.Server, tls: ServerTls): ReadonlySet<Sock
 /**
  * Feeds Node's parser in small slices. It parses all buffered input at once, and resumes reading
  * after each request: that can yield over a thousand requests, at hundreds of times their size.
+ * It would also parse the remaining input of a broken connection.
  */
 function readInSlices(socket: Socket, isFull: () => boolean, budget: TurnBudget): void {
   const { push, resume } = socket
@@ -216,13 +218,14 @@ function readInSlices(socket: Socket, isFull: () => boolean, budget: TurnBudget)
     isThrottled = false
     socket.resume()
   }
+  const mustPause = () => isThrottled || socket.destroyed || socket.errored !== null || isFull()
   // `_paused` is Node's own flag for unsent responses; the parser must get no data while it is set.
-  const isHeld = () => isThrottled || isFull() || (socket as { _paused?: boolean })._paused === true
+  const isHeld = () => mustPause() || (socket as { _paused?: boolean })._paused === true
   socket.resume = () => (isHeld() ? socket : resume.call(socket))
   // This listener also keeps Node's parser from bypassing the stream to read the socket directly.
   socket.on('data', ({ length }: Buffer) => {
     if (!isThrottled && budget.isExhausted(length, proceed)) isThrottled = true
-    if (isThrottled || isFull()) socket.pause()
+    if (mustPause()) socket.pause()
   })
   socket.push = (chunk: Buffer | null) => {
     let acceptsMore = true
@@ -236,6 +239,17 @@ function readInSlices(socket: Socket, isFull: () => boolean, budget: TurnBudget)
     if (chunk === null || (!acceptsMore && isFull())) socket.emit(INPUT_ENDED)
     return acceptsMore
   }
+}
+
+/**
+ * Node aborts each pipelined request when its connection has closed. If a client with many such
+ * connections left, doing that in one turn would delay a leader's heartbeats.
+ * Call it right after Node has set up the connection, which makes its listener the last.
+ */
+function abortInTurns(socket: Socket, isPipelined: () => boolean, budget: TurnBudget): void {
+  const abort = socket.listeners('close').at(-1) as () => void
+  socket.off('close', abort)
+  socket.once('close', () => (isPipelined() ? budget.defer(abort) : abort()))
 }
 
 /**
@@ -261,8 +275,12 @@ class TurnBudget {
   isExhausted(bytes: number, proceed: () => void): boolean {
     this.#bytesLeft -= bytes
     if (this.#bytesLeft > 0) return false
-    if (this.#throttled.push(proceed) === 1) setImmediate(this.#next)
+    this.defer(proceed)
     return true
+  }
+
+  defer(proceed: () => void): void {
+    if (this.#throttled.push(proceed) === 1) setImmediate(this.#next)
   }
 
   readonly #next = (): void => {
