@@ -13,6 +13,11 @@ const SEMI_SPACE_BYTES = 3 * MIB
 const OLD_GROWTH_PERCENT = 30
 /** How much the buffers may grow before the young generation, or the whole heap, is collected. */
 const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 12 * MIB } as const
+/**
+ * A forced collection of the whole heap stops the process for up to 3 ms per MiB, and followers suspect
+ * a leader after 180 ms. A larger heap is left to V8, which collects in short steps.
+ */
+const FORCED_HEAP_BYTES_MAX = 30 * MIB
 const CHECK_MS = { busy: 50, idle: 2_000 } as const
 /** A server with little data has started by then. */
 const STARTUP_MS = 500
@@ -116,10 +121,12 @@ function limitUnusedBuffers(liveBytes: () => number): () => boolean {
   /** The least memory of all buffers since the last collection of each type. */
   const lowestBytes = { minor: Infinity, major: Infinity }
   return () => {
-    const bytes = v8.getHeapStatistics().external_memory - liveBytes()
+    const heap = v8.getHeapStatistics()
+    const bytes = heap.external_memory - liveBytes()
     for (const type of ['major', 'minor'] as const) {
       lowestBytes[type] = Math.min(lowestBytes[type], bytes)
       if (bytes - lowestBytes[type] < BUFFER_GROWTH_BYTES[type]) continue
+      if (type === 'major' && heap.used_heap_size > FORCED_HEAP_BYTES_MAX) continue
       collectGarbage(type)
       lowestBytes[type] = bytes
       return true
