@@ -75,11 +75,33 @@ function identitiesOf(objects: string): Promise<string> {
   )
 }
 
+/**
+ * Runs a script that ends with the deletion of several pods, and waits until they are gone. The wait of
+ * kubectl 1.34 can mistake a successor for the deleted pod, and then never ends (kubernetes#135562).
+ */
+async function deletePods(
+  pods: string[],
+  script = `kubectl delete pod ${pods.join(' ')}`,
+): Promise<void> {
+  const listUids = `kubectl get pod ${pods.join(' ')} --ignore-not-found --output 'jsonpath={.items[*].metadata.uid}'`
+  const uids = (await run(listUids)).split(' ')
+  await run(`${script.trimEnd()} --wait=false`)
+  const areGone = async () => {
+    const current = await run(`sleep 0.2; ${listUids}`)
+    return !uids.some((uid) => current.includes(uid))
+  }
+  await eventually(`${pods.join(', ')} are gone`, areGone, WAIT_MS)
+}
+
 function printLogsOnFailure(): void {
   onTestFailed(async () => {
     const logs = 'kubectl logs $pod --all-containers --prefix --tail 14 | cut -c-330 || true'
-    const script = `kubectl get pods --output wide; for pod in $(kubectl get pods --output name); do ${logs}; done`
-    console.error(await run(script))
+    console.error(
+      await run(`
+        pgrep --list-full 'kubectl|helm' || true
+        kubectl get pods --output wide
+        for pod in $(kubectl get pods --output name); do ${logs}; done`),
+    )
   })
 }
 
@@ -270,14 +292,15 @@ function chartScenarios(): void {
   })
 
   scenario('returns after all pods have stopped at once', async () => {
-    await run(`kubectl delete pod ${PODS.join(' ')}`)
+    await deletePods(PODS)
     await checkPages('all pods at once', false)
   })
 
   scenario('founds no cluster beside a survivor, and recovers from it', async () => {
     // The survivor may lack the last writes, which is not what this test is about.
     await visitors.pause()
-    await run(
+    await deletePods(
+      PODS.slice(0, 2),
       replaceVolume.replace(/\S*sessions-0/g, (name) => `${name} ${name.replace(/0$/, '1')}`),
     )
     await until('sleep 2; kubectl logs sessions-0 | grep -q "raftcached recover"')
@@ -294,9 +317,8 @@ function chartScenarios(): void {
     const file = await run(`
       kubectl exec deployment/sessions-backup -- raftcached backup --to /backups >/dev/null
       kubectl exec deployment/sessions-backup -- sh -c 'cd /backups && ls -t *.keystore | head -n 1'`)
-    await run(`
-      kubectl delete pvc ${PODS.map((pod) => `data-${pod}`).join(' ')} --wait=false
-      kubectl delete pod ${PODS.join(' ')}`)
+    await run(`kubectl delete pvc ${PODS.map((pod) => `data-${pod}`).join(' ')} --wait=false`)
+    await deletePods(PODS)
     await awaitReady(...PODS)
     expect(await run(fromFile)).toMatch(/restored \d\d items/)
     await inPod('sessions-0', `client delete ${LATE}`)
