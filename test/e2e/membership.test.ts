@@ -118,6 +118,9 @@ test('raftcached remove removes a server, even the leader, but not below the min
   await load.stop()
   expect([...load.refused]).toEqual([])
 
+  // The leader remembers the request for a moment, and a fourth voter would allow the removal.
+  await eventually('the request expires', async () => !/kept: removing it/.test(await note(other)))
+
   // Started again, it joins again.
   cluster.startServer(leader)
   await cluster.ready()
