@@ -83,7 +83,7 @@ longDescribe('six nodes', () => {
     const put = async (key: string, at: number) => {
       const fields = { value: key, 'causal-metadata': '' }
       const put = await ask(2 + (at % 6), 'PUT', `/key-value-store/${key}`, fields)
-      expect(put).toMatchObject({ status: 201, replaced: false })
+      expect(put, `${put.error}`).toMatchObject({ status: 201, replaced: false })
       metadata.set(key, put['causal-metadata'])
     }
     await Promise.all(KEYS.map(put))
