@@ -109,7 +109,11 @@ async function startCluster(
 
   const checkRole = async () => {
     if ((await cluster.leader()) === leader) return
-    throw new Error('the leader has changed: run the benchmark again on an idle machine')
+    const roleChanges = cluster.log.split('\n').filter((line) => line.includes('"role":'))
+    console.error(roleChanges.join('\n'))
+    throw new Error(
+      `the leader of "${name}" has changed: run the benchmark again on an idle machine`,
+    )
   }
   const column = async (server: ServerProcess, role: 'leader' | 'follower'): Promise<Store> => {
     const others = cluster.servers.filter((other) => other !== server).map(endpointOf)
