@@ -165,6 +165,15 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/e2e/scenarios.test.ts',
 ]
 
+/**
+ * Of the files that run alone, these fill both cores with clusters that must keep their leaders.
+ * With one core, a starved leader is rightly replaced. The release gate runs them last, one at a time.
+ */
+export const NEEDS_BOTH_CORES: readonly string[] = [
+  'test/e2e/http/store-node.test.ts',
+  'test/stress/bench/bench.test.ts',
+]
+
 export function onlyComputes(file: string): boolean {
   // This file waits for child processes.
   if (file === 'test/simulation/planted-bugs.test.ts') return false

@@ -3,7 +3,15 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { ALONE, ALONE_IF_LONG, COMPUTING, filesOf, onlyComputes, runsAlone } from '../suites.ts'
+import {
+  ALONE,
+  ALONE_IF_LONG,
+  COMPUTING,
+  filesOf,
+  NEEDS_BOTH_CORES,
+  onlyComputes,
+  runsAlone,
+} from '../suites.ts'
 import { buildOnce } from '../support/artifacts.ts'
 import { testDirectory } from '../support/directories.ts'
 import { ROOT } from '../support/root.ts'
@@ -29,6 +37,11 @@ test('a test file outside the suites, or with another extension, is found', () =
 test('the files that test/suites.ts names exist', () => {
   const paths = [...filesOf('ci'), ...ALONE, ...ALONE_IF_LONG, ...COMPUTING]
   expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([])
+})
+
+test('each file that needs both cores has a step of its own in the gate', () => {
+  const alone = filesOf(undefined).filter((file) => runsAlone(file, true))
+  expect(alone).toEqual(expect.arrayContaining([...NEEDS_BOTH_CORES]))
 })
 
 test('no test that runs in the background sets a timeout in real time, or runs alone', () => {
