@@ -166,11 +166,16 @@ export const ALONE_IF_LONG: readonly string[] = [
 ]
 
 /**
- * Of the files that run alone, these fill both cores with clusters that must keep their leaders.
- * With one core, a starved leader is rightly replaced. The release gate runs them last, one at a time.
+ * Of the files that run alone, these fill both cores with servers, and yet allow no election, no failed
+ * request or no long wait. With one core, the servers rightly time out. The release gate runs these files
+ * last, one at a time.
  */
 export const NEEDS_BOTH_CORES: readonly string[] = [
+  'test/compat/outages/outages.test.ts',
+  'test/e2e/failover.test.ts',
   'test/e2e/http/store-node.test.ts',
+  'test/e2e/membership.test.ts',
+  'test/e2e/resharding.test.ts',
   'test/stress/bench/bench.test.ts',
 ]
 
