@@ -172,9 +172,7 @@ export const ALONE_IF_LONG: readonly string[] = [
  */
 export const NEEDS_BOTH_CORES: readonly string[] = [
   'test/compat/outages/outages.test.ts',
-  'test/e2e/failover.test.ts',
   'test/e2e/http/store-node.test.ts',
-  'test/e2e/membership.test.ts',
   'test/e2e/resharding.test.ts',
   'test/stress/bench/bench.test.ts',
 ]
