@@ -120,7 +120,8 @@ export const COMPUTING: readonly string[] = [
 
 /**
  * Files and directories that measure time, depend on the timeouts of other programs, or take both
- * cores themselves. The release gate gives each a CPU group instead, and runs two at a time.
+ * cores themselves. The release gate gives each a CPU group instead, and runs two at a time, except for
+ * `NEEDS_BOTH_CORES`.
  */
 export const ALONE: readonly string[] = [
   'test/e2e/clients.test.ts',
@@ -166,9 +167,8 @@ export const ALONE_IF_LONG: readonly string[] = [
 ]
 
 /**
- * Of the files that run alone, these fill both cores with servers, and yet allow no election, no failed
- * request or no long wait. With one core, the servers rightly time out. The release gate runs these files
- * last, one at a time.
+ * Files that run alone, and whose servers miss their timeouts with one core. The release gate runs these
+ * files last, one at a time. Add a file only if its failure is due to a lack of CPU time.
  */
 export const NEEDS_BOTH_CORES: readonly string[] = [
   'test/compat/outages/outages.test.ts',
