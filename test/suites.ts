@@ -172,6 +172,8 @@ export const ALONE_IF_LONG: readonly string[] = [
  */
 export const NEEDS_BOTH_CORES: readonly string[] = [
   'test/compat/outages/outages.test.ts',
+  'test/compat/release/token-upgrade.test.ts',
+  'test/compat/release/upgrade.test.ts',
   'test/e2e/http/store-node.test.ts',
   'test/e2e/resharding.test.ts',
   'test/stress/bench/bench.test.ts',
