@@ -3,6 +3,7 @@ import { delimiter, dirname } from 'node:path'
 import { onTestFailed } from 'vitest'
 import { testDirectory } from '../../support/directories.ts'
 import { NAMESPACES } from '../../support/docs/transcripts.ts'
+import { withoutWaitingLines } from '../../support/waiting-lines.ts'
 import { ROOT, releaseFile, run } from './files.ts'
 
 export const TRY_MS = 180_000
@@ -33,5 +34,5 @@ export async function tryRelease(release: string): Promise<string> {
     killSignal: 'SIGKILL',
   })
   onTestFailed(() => console.error(stderr))
-  return stdout
+  return withoutWaitingLines(stdout)
 }

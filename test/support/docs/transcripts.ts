@@ -18,6 +18,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { makeDirectory } from '../processes.ts'
 import { ROOT } from '../root.ts'
+import { withoutWaitingLines } from '../waiting-lines.ts'
 import { excerptOf } from './excerpts.ts'
 
 export interface Step {
@@ -122,7 +123,7 @@ export async function runPage(
   const home = join(directory, 'home')
   const fileOf = (at: number): string => join(directory, `${at}.out`)
   const outputOf = (at: number): string =>
-    readFileSync(fileOf(at), 'utf8')
+    withoutWaitingLines(readFileSync(fileOf(at), 'utf8'))
       .replaceAll(home, SHOWN_DIRECTORY)
       .replace(/[ \r]+$/gm, '')
       // Bash reports a killed background job during whichever command follows.
