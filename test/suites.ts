@@ -120,8 +120,7 @@ export const COMPUTING: readonly string[] = [
 
 /**
  * Files and directories that measure time, depend on the timeouts of other programs, or take both
- * cores themselves. The release gate gives each a CPU group instead, and runs two at a time, except for
- * `NEEDS_BOTH_CORES`.
+ * cores themselves. The release gate runs these files last, one at a time.
  */
 export const ALONE: readonly string[] = [
   'test/e2e/clients.test.ts',
@@ -146,7 +145,8 @@ export const ALONE: readonly string[] = [
 
 /**
  * These run alone if they include their long tests. A fleet of machines takes both cores, so that
- * servers can miss their timeouts, in the fleet and in the tests beside it.
+ * servers can miss their timeouts, in the fleet and in the tests beside it. To save time, the release
+ * gate gives each file a CPU group instead, and runs two at a time.
  */
 export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/applications/',
@@ -167,16 +167,13 @@ export const ALONE_IF_LONG: readonly string[] = [
 ]
 
 /**
- * Files that run alone, and whose servers miss their timeouts with one core. The release gate runs these
- * files last, one at a time. Add a file only if its failure is due to a lack of CPU time.
+ * Files of `ALONE_IF_LONG` whose servers miss their timeouts with one core. The release gate treats these
+ * files like `ALONE`. Add a file only if its failure is due to a lack of CPU time.
  */
 export const NEEDS_BOTH_CORES: readonly string[] = [
   'test/compat/outages/outages.test.ts',
-  'test/compat/release/token-upgrade.test.ts',
-  'test/compat/release/upgrade.test.ts',
   'test/e2e/http/store-node.test.ts',
   'test/e2e/resharding.test.ts',
-  'test/stress/bench/bench.test.ts',
 ]
 
 export function onlyComputes(file: string): boolean {
@@ -187,6 +184,10 @@ export function onlyComputes(file: string): boolean {
 
 export function runsAlone(file: string, hasLongTests: boolean): boolean {
   return [...ALONE, ...(hasLongTests ? ALONE_IF_LONG : [])].some((path) => file.startsWith(path))
+}
+
+export function needsBothCores(file: string): boolean {
+  return runsAlone(file, false) || NEEDS_BOTH_CORES.includes(file)
 }
 
 /** @param suite A key of `SUITES`, `ci`, or undefined for all files. */

@@ -3,15 +3,15 @@
  * the packaging test, short torture runs and every planted bug. Later steps run even if one fails.
  *
  * Tests of real processes mostly wait, but miss their timeouts with much less than a core. So they run in
- * two CPU groups with equal shares, each of which takes the next step when it is free. The few tests that
- * need both cores follow. Pure computation uses the CPU time that these groups leave.
+ * two CPU groups with equal shares, each of which takes the next step when it is free. The tests that
+ * need both cores follow, one at a time. Pure computation uses the CPU time that these groups leave.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command } from 'commander'
 import { PLANTED_BUGS } from '../simulation/harness/planted-bugs/bugs.ts'
-import { filesOf, NEEDS_BOTH_CORES, onlyComputes, runsAlone } from '../suites.ts'
+import { filesOf, needsBothCores, onlyComputes, runsAlone } from '../suites.ts'
 import { ROOT } from '../support/root.ts'
 import { createCpuGroup } from '../support/runner/cpu-groups.ts'
 import { orphanedTests } from '../support/runner/orphans.ts'
@@ -65,7 +65,7 @@ async function runAll(): Promise<unknown> {
   const steps = stepsWithProcesses()
   if (!groups) return runQueue([...steps, ...computingSteps()], '', 0)
   const [first, second, idle] = groups
-  const isLast = ({ name }: Step) => NEEDS_BOTH_CORES.includes(name)
+  const isLast = ({ name }: Step) => needsBothCores(name)
   const shared = steps.filter((step) => !isLast(step))
   const runProcesses = async (): Promise<void> => {
     await Promise.all([runQueue(shared, first, 0), runQueue(shared, second, WORKERS)])

@@ -9,6 +9,7 @@ import {
   COMPUTING,
   filesOf,
   NEEDS_BOTH_CORES,
+  needsBothCores,
   onlyComputes,
   runsAlone,
 } from '../suites.ts'
@@ -42,6 +43,13 @@ test('the files that test/suites.ts names exist', () => {
 test('each file that needs both cores has a step of its own in the gate', () => {
   const alone = filesOf(undefined).filter((file) => runsAlone(file, true))
   expect(alone).toEqual(expect.arrayContaining([...NEEDS_BOTH_CORES]))
+})
+
+test('the gate gives both cores to the tests that measure time, but not to every fleet', () => {
+  expect(needsBothCores('test/e2e/greedy-clients.test.ts')).toBe(true)
+  expect(needsBothCores('test/stress/bench/bench.test.ts')).toBe(true)
+  expect(needsBothCores('test/e2e/resharding.test.ts')).toBe(true)
+  expect(needsBothCores('test/compat/package/overlap.test.ts')).toBe(false)
 })
 
 test('no test that runs in the background sets a timeout in real time, or runs alone', () => {
