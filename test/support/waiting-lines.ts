@@ -3,5 +3,5 @@
  * These lines depend on the host's speed. A wait that fails still prints its error, and exits with 1.
  */
 export function withoutWaitingLines(output: string): string {
-  return output.replace(/^waiting: .*\n/gm, '')
+  return output.replace(/^waiting: .*\n?/gm, '')
 }

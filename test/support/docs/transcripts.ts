@@ -123,7 +123,7 @@ export async function runPage(
   const home = join(directory, 'home')
   const fileOf = (at: number): string => join(directory, `${at}.out`)
   const outputOf = (at: number): string =>
-    withoutWaitingLines(readFileSync(fileOf(at), 'utf8'))
+    readFileSync(fileOf(at), 'utf8')
       .replaceAll(home, SHOWN_DIRECTORY)
       .replace(/[ \r]+$/gm, '')
       // Bash reports a killed background job during whichever command follows.
@@ -148,9 +148,11 @@ export async function runPage(
       const reason = error.killed ? 'timeout' : 'unexpected exit status'
       throw new Error(`${page}: ${reason}\n$ ${steps[at]?.command}\n${outputOf(at)}`)
     })
-    return steps.map((step, at) =>
-      step.isHidden ? step : { ...step, output: excerptOf(outputOf(at), step.output) },
-    )
+    return steps.map((step, at) => {
+      if (step.isHidden) return step
+      const output = withoutWaitingLines(outputOf(at)).trimEnd()
+      return { ...step, output: excerptOf(output, step.output) }
+    })
   } finally {
     rmSync(directory, { recursive: true, maxRetries: 3 })
   }
