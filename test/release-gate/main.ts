@@ -2,9 +2,10 @@
  * `npm run suite -- all`, the gate for a release: every test, the long ones at their smallest size,
  * the packaging test, short torture runs and every planted bug. Later steps run even if one fails.
  *
- * Tests of real processes mostly wait, but miss their timeouts with much less than a core. So they run in
- * two CPU groups with equal shares, each of which takes the next step when it is free. The tests that
- * need both cores follow, one at a time. Pure computation uses the CPU time that these groups leave.
+ * Tests of real processes mostly wait, but miss their timeouts with much less than a core. So at most two
+ * such files run at a time, in three phases. The files that run together come first. The fleets follow
+ * in two CPU groups with equal shares, each of which takes the next step when it is free. The tests that
+ * need both cores come last, one at a time. Pure computation uses the CPU time that these phases leave.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -20,7 +21,7 @@ import { describeTimes, divideByTime, recordTimes, type Times } from '../support
 import { runStep, type Step } from './steps.ts'
 
 const TORTURE_SECONDS = '20'
-/** How many of the files that run together share a group. */
+/** The files that run together get a core each. */
 const WORKERS = 2
 const INTERRUPTED = 130
 
@@ -62,12 +63,13 @@ function createGroups(): [string, string, string] | null {
 
 async function runAll(): Promise<unknown> {
   const groups = createGroups()
-  const steps = stepsWithProcesses()
-  if (!groups) return runQueue([...steps, ...computingSteps()], '', 0)
+  const steps = separateSteps()
+  if (!groups) return runQueue([...togetherSteps(), ...steps, ...computingSteps()], '', 0)
   const [first, second, idle] = groups
   const isLast = ({ name }: Step) => needsBothCores(name)
   const shared = steps.filter((step) => !isLast(step))
   const runProcesses = async (): Promise<void> => {
+    await runQueue(togetherSteps(), first, 0)
     await Promise.all([runQueue(shared, first, 0), runQueue(shared, second, WORKERS)])
     await runQueue(steps.filter(isLast), first, 0)
   }
@@ -119,7 +121,13 @@ function tests(name: string, files: readonly string[], env: Step['env'] = {}): S
   return files.length > 0 ? [step] : []
 }
 
-function stepsWithProcesses(): Step[] {
+function togetherSteps(): Step[] {
+  const files = filesInPart((file) => !runsAlone(file, true) && !onlyComputes(file))
+  return tests('tests that run together', files, { WORKERS: `${WORKERS}` })
+}
+
+/** @returns a step for each program, and for each file that runs alone. */
+function separateSteps(): Step[] {
   const torture = (name: string, ...flags: string[]): Step =>
     compiled(name, 'stress/torture', ...flags, '--seconds', TORTURE_SECONDS)
   const programs = [
@@ -127,14 +135,9 @@ function stepsWithProcesses(): Step[] {
     torture('torture'),
     torture('torture of a token cluster', '--token'),
   ]
-  const together = filesInPart((file) => !runsAlone(file, true) && !onlyComputes(file))
   const alone = filesInPart((file) => runsAlone(file, true))
   // The longest steps come first, so that both groups end at about the same time.
-  return [
-    ...tests('tests that run together', together, { WORKERS: `${WORKERS}` }),
-    ...programs.filter(isInPart),
-    ...alone.flatMap((file) => tests(file, [file])),
-  ]
+  return [...programs.filter(isInPart), ...alone.flatMap((file) => tests(file, [file]))]
 }
 
 function computingSteps(): Step[] {
