@@ -86,6 +86,8 @@ export class ReplicaLoop {
   readonly #options: ReplicaLoopOptions
   #isPumping = false
   #isPumpDue = false
+  /** Stays true across an early turn. Otherwise, background work would gain a callback with each. */
+  #isTurnScheduled = false
   #dueSinceMs = Number.POSITIVE_INFINITY
   #pumping: Promise<void> = Promise.resolve()
   /** Whether input arrived while the loop waited for the disk. */
@@ -103,12 +105,14 @@ export class ReplicaLoop {
     if (this.#isPumpDue) return this.#maybeTurnEarly()
     this.#isPumpDue = true
     this.#dueSinceMs = this.#nowMs
-    this.#options.timers.soon(this.#turn)
+    if (this.#isTurnScheduled) return
+    this.#isTurnScheduled = true
+    this.#options.timers.soon(this.#scheduledTurn)
   }
 
   /** A burst of requests must not delay a leader's heartbeats until its followers suspect it. */
   #maybeTurnEarly(): void {
-    if (this.#options.raft.role !== 'leader') return
+    if (this.#options.raft.role !== 'leader' || this.#isPumping) return
     if (this.#nowMs - this.#dueSinceMs < INPUT_MS_MAX) return
     this.#dueSinceMs = Number.POSITIVE_INFINITY
     // The caller may be in the middle of a request, so the turn waits until the caller has returned.
@@ -141,6 +145,11 @@ export class ReplicaLoop {
 
   get #nowMs(): number {
     return this.#options.clock.monotonicMs()
+  }
+
+  readonly #scheduledTurn = (): void => {
+    this.#isTurnScheduled = false
+    this.#turn()
   }
 
   /** Kept as one function, because V8 has to look up the code of each new closure. */
@@ -202,6 +211,8 @@ export class ReplicaLoop {
       fail(asError(error))
     }
     this.#isPumping = false
+    // The time for input begins now. Otherwise, slow turns would follow each other without a break.
+    if (this.#isPumpDue) this.#dueSinceMs = this.#nowMs
     if (this.#isPumpMissed) {
       this.#isPumpMissed = false
       this.wake()
