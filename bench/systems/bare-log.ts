@@ -71,7 +71,7 @@ function follow(path: string, port: number): void {
       socket.write(count)
     })
     socket.on('error', () => socket.destroy())
-    socket.on('data', (chunk) => log.append([chunk]))
+    socket.on('data', (chunk: Buffer) => log.append([chunk]))
   })
   server.listen(port, HOST)
 }
@@ -92,7 +92,7 @@ class Follower {
 
   constructor(port: number, onSynced: () => void) {
     this.#socket = net.connect({ host: HOST, port, noDelay: true })
-    this.#socket.on('data', (chunk) => {
+    this.#socket.on('data', (chunk: Buffer) => {
       const bytes = Buffer.concat([this.#rest, chunk])
       const whole = bytes.length - (bytes.length % COUNT_BYTES)
       if (whole > 0) this.syncedBytes = bytes.readDoubleLE(whole - COUNT_BYTES)
@@ -131,7 +131,7 @@ class Leader {
   #serve(socket: net.Socket): void {
     const client: Client = { socket, partBytes: 0, dueCount: 0 }
     socket.on('error', () => socket.destroy())
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       const bytes = client.partBytes + chunk.length
       const count = Math.floor(bytes / this.#requestBytes)
       client.partBytes = bytes % this.#requestBytes

@@ -20,7 +20,7 @@ const replies = Buffer.concat(Array(REPLIES_AT_ONCE).fill(reply))
 net
   .createServer({ noDelay: true }, (socket) => {
     socket.on('error', () => socket.destroy())
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       let count = 0
       for (let at = chunk.indexOf(LINE_END); at !== -1; at = chunk.indexOf(LINE_END, at + 1)) {
         count++

@@ -195,7 +195,7 @@ export async function runUntilStopped<T extends Stoppable>(
   } catch (error) {
     isStopping = true
     // otherwise the channel would keep this process alive
-    if (process.connected) process.disconnect()
+    if (process.connected) process.disconnect?.()
     throw explainData(directory, error)
   }
 }

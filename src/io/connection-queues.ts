@@ -94,6 +94,6 @@ export function readQueue(
     return false
   }
   const options = { handle: pipe, writable: false, onread: { buffer, callback } }
-  const queue = new net.Socket(options as net.SocketConstructorOpts)
+  const queue = new net.Socket(options as unknown as net.SocketConstructorOpts)
   return queue.on('error', () => {})
 }

@@ -76,7 +76,7 @@ function startReading(fd: number): void {
 
 function add(source: { fd: number } | { handle: object }, path: string | undefined): void {
   const options = { ...source, allowHalfOpen: true, manualStart: true }
-  const socket = new net.Socket(options).on('error', () => {})
+  const socket = new net.Socket(options as net.SocketConstructorOpts).on('error', () => {})
   if (deliver(socket, path)) return
   if (areAllListening) socket.destroySoon()
   else waiting.set(socket, path)

@@ -83,7 +83,7 @@ export class NodeStream implements Stream {
 
   /** Starts to read. @returns the socket to use from now on. */
   protected listenTo(socket: net.Socket, handler: StreamHandler): net.Socket {
-    return socket.on('data', (chunk) => {
+    return socket.on('data', (chunk: Buffer) => {
       if (chunk.length >= LARGE_BYTES) expectGarbage(chunk.length)
       handler.onData(chunk)
     })

@@ -2,7 +2,7 @@
  * The linearizability checker, tested with valid histories, with histories that have one changed
  * reply, and against an exhaustive search.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { describe, describeReply } from './harness/codecs/requests.ts'
 import {

@@ -1,9 +1,9 @@
 /** Keys and values as the programs without a prefix make them. Values are latin1 strings. */
-import { type Cipher, createCipheriv } from 'node:crypto'
+import { type Cipheriv, createCipheriv } from 'node:crypto'
 import { expect } from 'vitest'
 
 /** Test files share this module in a varying order, so each test has a stream of its own. */
-const streams = new Map<string, Cipher>()
+const streams = new Map<string, Cipheriv>()
 
 /** The same bytes in every run. */
 function randomBytes(length: number): Buffer {

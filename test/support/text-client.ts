@@ -23,7 +23,7 @@ export class TextClient {
 
   private constructor(socket: net.Socket) {
     this.#socket = socket
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       const atMs = performance.now()
       this.#replies.push(chunk)
       while (this.#pipelined.length > 0) {

@@ -10,7 +10,7 @@ async function changesOf(content: string, removesCalls = false): Promise<string[
   const logger = { info: () => {}, debug: () => {}, isDebugEnabled: () => false }
   const { mutants } = await new Instrumenter(logger as never).instrument(
     [{ name: 'a.ts', content, mutate: true }],
-    { plugins: null, excludedMutations: [], ignorers: [] },
+    { plugins: null, excludedMutations: [], ignorers: [], legacyDecorators: false },
   )
   return mutants.map(
     ({ location: { start, end }, replacement }) =>

@@ -151,7 +151,7 @@ describe("against Node's own http2", () => {
   async function serve(messageBytes: number) {
     const calls: { path: unknown; type: unknown; bytes: number }[] = []
     const server = http2.createServer()
-    server.on('stream', (stream, headers) => {
+    server.on('stream', (stream: http2.ServerHttp2Stream, headers) => {
       let bytes = 0
       stream.on('data', (chunk: Buffer) => {
         bytes += chunk.length
@@ -180,7 +180,7 @@ describe("against Node's own http2", () => {
     const done = new Promise<void>((resolve, reject) => {
       let isAsked = false
       socket.on('error', reject)
-      socket.on('data', (chunk) => {
+      socket.on('data', (chunk: Buffer) => {
         session.receive(chunk, chunk.length)
         if (recorder.isReady && !isAsked) {
           isAsked = true

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { inPlace } from '../../../bin/store/status/show.ts'
 import type { Observation } from '../../../src/admin/observation.ts'

@@ -1,6 +1,6 @@
 /** Operations on a key over HTTP. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { encodePath } from '../../../src/http/routes.ts'
 import { ITEM_SIZE_MAX } from '../../../src/protocol/bounds.ts'

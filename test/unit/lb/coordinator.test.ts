@@ -2,7 +2,7 @@
  * The load balancer's rules, as scenarios in virtual milliseconds with servers that answer at once.
  * Everything that the load balancer sends and saves is recorded as `<ms> <text>`.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Address } from '../../../src/io/io.ts'
 import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'

@@ -1,5 +1,5 @@
 /** The load balancer of a sharded cluster: server placement and status. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
 import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'

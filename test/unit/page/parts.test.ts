@@ -1,5 +1,5 @@
 /** The decision logic of the web page, without a browser. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { merged } from '../../../src/page/history.ts'
 import { readItem, saveItem } from '../../../src/page/items.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { casOfWords, highWordOf, lowWordOf, parseCas } from '../../../src/protocol/cas-unique.ts'
 

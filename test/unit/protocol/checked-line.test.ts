@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { checkedLine, crcHex, readCheckedLine, seedOf } from '../../../src/protocol/checked-line.ts'
 

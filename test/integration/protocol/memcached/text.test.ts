@@ -3,7 +3,7 @@
  * case runs whole, byte by byte, and split at random. Requests are rendered only at the end, to
  * expose a view that was overwritten in the meantime.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   canonicalLine,
@@ -767,7 +767,7 @@ describe('batches of plain sets', () => {
     fc.assert(
       fc.property(
         fc.array(fc.constantFrom(a, b, 'get a\r\n', 'once 1 2 3\r\n', 'set b 0 0 1 \r\nz\r\n')),
-        fc.infiniteStream(fc.integer({ min: 1, max: 60 })),
+        fc.iterator(fc.integer({ min: 1, max: 60 }), { minLength: Infinity }),
         fc.integer({ min: 2, max: 5 }),
         (parts, sizes, setsMax) => {
           const bytes = Buffer.from(parts.join(''))
@@ -941,7 +941,7 @@ describe('canonical commands', () => {
     fc.assert(
       fc.property(
         spelledWrite(),
-        fc.infiniteStream(fc.integer({ min: 1, max: 7 })),
+        fc.iterator(fc.integer({ min: 1, max: 7 }), { minLength: Infinity }),
         (write, sizes) => {
           const bytes = Buffer.from(`${write.input}version\r\n`, 'latin1')
           expect(decode(cutBy(bytes, sizes))).toEqual([
@@ -1057,7 +1057,7 @@ describe('fuzz', () => {
 
   test('nearly valid commands decode the same, wherever they are split', () => {
     fc.assert(
-      fc.property(stream(), fc.infiniteStream(fc.integer({ min: 1, max: 20 })), (bytes, sizes) => {
+      fc.property(stream(), fc.iterator(fc.integer({ min: 1, max: 20 }), { minLength: Infinity }), (bytes, sizes) => {
         expect(decode(cutBy(bytes, sizes))).toEqual(decode([bytes]))
       }),
       { numRuns: 1_000 },

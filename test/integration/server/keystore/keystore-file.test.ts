@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { readOnlyDisk } from '../../../../src/io/read-only-disk.ts'
 import { checkedLine, crcHex } from '../../../../src/protocol/checked-line.ts'

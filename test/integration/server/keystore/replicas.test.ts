@@ -2,7 +2,7 @@
  * Replicas that applied the same entries have the same items and give the same replies, for any
  * commands and times. This includes a replica that started from another's keystore file.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { CommandReply } from '../../../../src/protocol/memcached/replies.ts'
 import {

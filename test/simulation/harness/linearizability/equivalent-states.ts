@@ -41,6 +41,7 @@ export class EquivalentStates {
     this.#sums = new ArithmeticBounds(operations)
     const told = entries.flatMap(({ reply }) => [reply?.status ?? '', reply?.value ?? ''])
     this.#numbers = [...new Set(told.filter(isNumeric))]
+    // biome-ignore lint/complexity/useMathMinMax: Math.max does not take a BigInt.
     const last = this.#numbers.map(BigInt).reduce((a, b) => (a > b ? a : b), 0n)
     this.#unreadNumber = String(last + 2n * this.#sums.reach + 1n)
     const joined = operations.flatMap((operation) => joinedBy(operation) ?? [])

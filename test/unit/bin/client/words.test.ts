@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { UsageError } from '../../../../bin/client/outcome.ts'
 import { quotedValue } from '../../../../bin/client/reply.ts'

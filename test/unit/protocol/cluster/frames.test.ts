@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { encodeFrame, FrameDecoder } from '../../../../src/protocol/cluster/frames.ts'
 
@@ -25,7 +25,7 @@ test('frames round-trip byte by byte and split anywhere', () => {
     header: fc.string({ unit: 'grapheme', maxLength: 40 }),
     pieces: fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 3 }),
   })
-  const sizes = fc.infiniteStream(fc.integer({ min: 0, max: 30 }))
+  const sizes = fc.iterator(fc.integer({ min: 0, max: 30 }), { minLength: Infinity })
   fc.assert(
     fc.property(fc.array(frame, { maxLength: 5 }), sizes, (frames, cuts) => {
       const bytes = Buffer.concat(

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { placementOf, type ShardSize } from '../../../../src/protocol/cluster/placement.ts'
 

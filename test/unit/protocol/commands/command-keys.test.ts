@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { hashOfCommand } from '../../../../src/protocol/commands/command-shard.ts'
 import { KEY_BYTES_MAX, keyWord } from '../../../../src/protocol/commands/commands.ts'

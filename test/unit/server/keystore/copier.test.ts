@@ -1,5 +1,5 @@
 /** Copies are exact, whatever surrounds them and in whatever order buffers are used. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Copier, viewOf } from '../../../../src/server/keystore/copier.ts'
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { parseOptions } from '../../../../src/protocol/commands/commands.ts'
 import type { CommandReply } from '../../../../src/protocol/memcached/replies.ts'

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { checkedLine, crcHex, seedOf } from '../../../../src/protocol/checked-line.ts'
 import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'

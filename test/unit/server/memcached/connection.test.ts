@@ -1,6 +1,6 @@
 /** One client connection, over a store that the test controls. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { Users } from '../../../../src/auth/users.ts'
 import type { DiskFile } from '../../../../src/io/io.ts'

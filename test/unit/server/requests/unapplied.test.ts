@@ -1,5 +1,5 @@
 /** Values that belong to log entries, added in any order. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByEntry } from '../../../../src/server/requests/unapplied.ts'
 

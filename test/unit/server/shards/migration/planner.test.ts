@@ -1,5 +1,5 @@
 /** Key migration among several shards, whose leaders take their steps in any order. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { nextEpoch } from '../../../../../src/protocol/cluster/cluster-id.ts'
 import {
