@@ -50,7 +50,7 @@ export async function overflow(
   async function write(connection: Connection): Promise<void> {
     while (count < totalCount) {
       const requests: string[] = []
-      for (let bytes = 0; bytes < BATCH_BYTES && requests.length < BATCH_COUNT; ) {
+      for (let bytes = 0; bytes < BATCH_BYTES && requests.length < BATCH_COUNT;) {
         const value = filler.slice(0, Math.round(min * (max / min) ** random()))
         requests.push(request(`key:${Math.floor(random() * keyCount)}`, value))
         bytes += value.length

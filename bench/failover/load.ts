@@ -54,7 +54,7 @@ export class Load {
   }
 
   async #run(who: string, client: Client, send: Request): Promise<void> {
-    for (let startMs = performance.now(); !this.#isStopped; ) {
+    for (let startMs = performance.now(); !this.#isStopped;) {
       try {
         await send(client)
         this.#waits.push({ who, startMs, endMs: performance.now() })

@@ -251,7 +251,7 @@ export class EtcdSession implements Session {
 }
 
 function forEachFrame(frames: Buffer, visit: (frame: Buffer) => void): void {
-  for (let at = 0; at < frames.length; ) {
+  for (let at = 0; at < frames.length;) {
     const end = at + FRAME_HEADER_BYTES + frames.readUIntBE(at, 3)
     visit(frames.subarray(at, end))
     at = end

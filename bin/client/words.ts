@@ -30,7 +30,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
 /** @throws UsageError that says what is wrong with which word. */
 export function splitWords(line: string): Word[] {
   const words: Word[] = []
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     while (isBlank(line[at])) at++
     if (at >= line.length) return words
     const word = readWord(line, at)

@@ -46,7 +46,7 @@ export function inputDisk(
   const file: DiskFile = {
     async read(_offset, length) {
       const parts = [rest]
-      for (let have = rest.length; have < length; ) {
+      for (let have = rest.length; have < length;) {
         const next = await chunks.next()
         if (next.done) break
         parts.push(next.value)

@@ -76,7 +76,7 @@ async function openExisting(path: string): Promise<number> {
 }
 
 async function writeAll(fd: number, chunk: Buffer): Promise<void> {
-  for (let offset = 0, retryCount = 0; offset < chunk.length; ) {
+  for (let offset = 0, retryCount = 0; offset < chunk.length;) {
     try {
       offset += fs.writeSync(fd, chunk, offset)
       retryCount = 0

@@ -12,8 +12,7 @@ export interface Preconditions {
 
 /** A condition that a single command can check. */
 export type Precondition =
-  | { readonly kind: 'none' | 'exists' | 'absent' }
-  | { readonly unique: string }
+  { readonly kind: 'none' | 'exists' | 'absent' } | { readonly unique: string }
 
 const TAG = /(?:W\/)?"[^"]*"/g
 

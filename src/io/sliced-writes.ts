@@ -67,7 +67,7 @@ function bufferOf({ chunk, encoding }: PendingWrite): Buffer {
 /** @param stack The remaining buffers in reverse order. */
 function takeSlice(stack: Buffer[]): PendingWrite[] {
   const slice: PendingWrite[] = []
-  for (let capacity = SLICE_BYTES; capacity > 0; ) {
+  for (let capacity = SLICE_BYTES; capacity > 0;) {
     const bytes = stack.pop()
     if (!bytes) break
     if (bytes.length > capacity) stack.push(bytes.subarray(capacity))

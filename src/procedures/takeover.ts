@@ -27,14 +27,7 @@ import { repeatTakeover } from './takeover-repeat.ts'
 import { survivingKeysOf, Transfer } from './transfer.ts'
 
 type TakeoverStep =
-  | 'plan'
-  | 'configure'
-  | 'copy'
-  | 'switch'
-  | 'start'
-  | 'verify'
-  | 'finish'
-  | 'repeat'
+  'plan' | 'configure' | 'copy' | 'switch' | 'start' | 'verify' | 'finish' | 'repeat'
 
 /** As long as memcached runs, it has the sessions, and a rerun copies them anew. Pure. */
 export function takeoverRoute(state: HostState, taken: ReadonlySet<TakeoverStep>): TakeoverStep[] {

@@ -80,7 +80,7 @@ export class CheckpointFile {
 /** The checksum of the first `length` bytes; null if the file is shorter. */
 async function crcOf(file: Pick<DiskFile, 'read'>, length: number): Promise<number | null> {
   let crc = 0
-  for (let offset = 0; offset < length; ) {
+  for (let offset = 0; offset < length;) {
     const chunk = await file.read(offset, Math.min(CHUNK_BYTES, length - offset))
     if (chunk.length === 0) return null
     crc = crc32(chunk, crc)

@@ -156,7 +156,7 @@ function assertText(what: string, text: string): void {
 /** Counts the field names in a flat JSON object. */
 function nameCount(line: string): number {
   let count = 0
-  for (let start = line.indexOf('"'); start !== -1; ) {
+  for (let start = line.indexOf('"'); start !== -1;) {
     const end = endOfString(line, start)
     let next = end + 1
     while (' \t\r\n'.includes(line[next] ?? '?')) next++

@@ -85,7 +85,7 @@ export async function* readLines(file: ReadFile, position: ReadPosition): AsyncG
     const bytes = raw.subarray(0, raw.length - lineEndBytes)
     return { bytes, number: lines, endOffset: at, endLines: lines, raw }
   }
-  for (let readTo = at; ; ) {
+  for (let readTo = at; ;) {
     const chunk = await file.read(readTo, CHUNK_BYTES)
     if (chunk.length === 0) break
     readTo += chunk.length
@@ -135,7 +135,7 @@ export async function* readObjects(
     at += raw.length
     return { bytes: raw.subarray(from, to), number, endOffset: at, endLines: lines, raw }
   }
-  for (let readTo = at; ; ) {
+  for (let readTo = at; ;) {
     const chunk = await file.read(readTo, CHUNK_BYTES)
     if (chunk.length === 0) break
     let start = 0

@@ -30,7 +30,7 @@ longTest(
       clients.map(async (client, at) => {
         const key = `key-${at}`
         // An overloaded machine makes requests time out. Those rounds do not count.
-        for (let round = 0; round < ROUNDS && !client.isClosed; ) {
+        for (let round = 0; round < ROUNDS && !client.isClosed;) {
           const value = String(round).padEnd(100, '.')
           await client.set(key, value)
           const found = await client.get([key]).catch(() => null)

@@ -64,7 +64,7 @@ async function listed(server: ServerProcess): Promise<[keys: string[], end: stri
 
 async function listedOverHttp(port: number): Promise<string[]> {
   const keys: string[] = []
-  for (let next: string | null = ''; next !== null; ) {
+  for (let next: string | null = ''; next !== null;) {
     const query = `limit=30${next === '' ? '' : `&after=${next}`}`
     const reply = await fetch(`http://127.0.0.1:${port}/v1/keys?${query}`)
     const page = (await reply.json()) as { keys: { key: string }[]; next: string | null }

@@ -93,7 +93,7 @@ test('the default limit ends a test that waits, but not a test that computes for
   const limits = { waitMsMax: 200, checkMs: 10 }
   await expect(unlessHung(() => new Promise(() => {}), limits)).rejects.toThrow('waiting')
   const compute = async () => {
-    for (const endMs = performance.now() + 400; performance.now() < endMs; ) await nextTurn()
+    for (const endMs = performance.now() + 400; performance.now() < endMs;) await nextTurn()
   }
   await unlessHung(compute, limits)
   await expect(unlessHung(compute, { ...limits, cpuMsMax: 0 })).rejects.toThrow('CPU time')

@@ -72,7 +72,7 @@ export class ReplyParser {
     const bytes = this.#rest ? Buffer.concat([this.#rest, chunk]) : chunk
     this.#rest = null
     const { length } = bytes
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       if (this.#leftBytes > 0) {
         at = this.#takeValue(bytes, at)
         continue

@@ -38,7 +38,7 @@ export function overlap(a: HashRange, b: HashRange): HashRange | null {
 /** The hashes that are in both lists, each of which must be sorted. */
 export function intersection(a: readonly HashRange[], b: readonly HashRange[]): HashRange[] {
   const common: HashRange[] = []
-  for (let i = 0, j = 0; i < a.length && j < b.length; ) {
+  for (let i = 0, j = 0; i < a.length && j < b.length;) {
     const [one, other] = [a[i] as HashRange, b[j] as HashRange]
     const both = overlap(one, other)
     if (both) common.push(both)

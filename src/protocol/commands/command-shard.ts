@@ -10,9 +10,7 @@ const BASE64 = Buffer.from(' base64\r\n')
 
 /** The shard that owns a hash, a shard by its index, or all shards (null). */
 export type CommandRoute =
-  | { readonly hash: number }
-  | { readonly shard: number }
-  | { readonly shard: null }
+  { readonly hash: number } | { readonly shard: number } | { readonly shard: null }
 
 const TO_ALL: CommandRoute = { shard: null }
 

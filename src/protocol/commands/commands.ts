@@ -256,7 +256,7 @@ export function commandEnd(bytes: Buffer, start: number, end: number): number {
 /** Splits an entry's body into commands. An incomplete last command is returned as it is. */
 export function commandsIn(body: Buffer): Buffer[] {
   const commands: Buffer[] = []
-  for (let start = 0; start < body.length; ) {
+  for (let start = 0; start < body.length;) {
     const end = commandEnd(body, start, body.length)
     const next = end === -1 ? body.length : end
     commands.push(body.subarray(start, next))

@@ -105,7 +105,7 @@ export class VictimPosition implements Victim {
 export function victimsIn(command: Buffer): Victim[] {
   const position = new VictimPosition()
   const victims: Victim[] = []
-  for (let at = VICTIMS_START; at < command.length; ) {
+  for (let at = VICTIMS_START; at < command.length;) {
     at = position.read(command, at)
     const { key, casUnique, expiresAtMs } = position
     victims.push({ key, casUnique, expiresAtMs })

@@ -48,7 +48,7 @@ export class KeyLine {
  * stall a leader until it is deposed. So each step skips to the last space within a key's length.
  */
 export function isKeyLine(bytes: Buffer): boolean {
-  for (let start = 0; bytes.length - start > KEY_BYTES_MAX; ) {
+  for (let start = 0; bytes.length - start > KEY_BYTES_MAX;) {
     const space = bytes.lastIndexOf(SPACE, start + KEY_BYTES_MAX)
     if (space < start) return false
     start = space + 1

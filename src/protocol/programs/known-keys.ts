@@ -20,13 +20,7 @@
 
 /** A `cachedSession` is the copy of a session in a database. */
 export type KeyUse =
-  | 'session'
-  | 'logoutIndex'
-  | 'cachedSession'
-  | 'sessionLock'
-  | 'lock'
-  | 'rateLimit'
-  | 'result'
+  'session' | 'logoutIndex' | 'cachedSession' | 'sessionLock' | 'lock' | 'rateLimit' | 'result'
 
 export interface KnownKey {
   readonly software: string

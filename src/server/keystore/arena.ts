@@ -348,7 +348,7 @@ export class Arena implements Viewed {
     for (let id = 1; id < segmentCount; id++) {
       const segment = this.#segments[id]
       const end = (segment && ends.get(segment)) ?? 0
-      for (let at = 0; at < end && segment && !segment.isReleased; ) {
+      for (let at = 0; at < end && segment && !segment.isReleased;) {
         const location = isDead(segment, at / UNIT_BYTES) ? 0 : this.#location(id, at)
         at += sizeOfRecord(segment, at / UNIT_BYTES)
         yield location
@@ -431,7 +431,7 @@ export class Arena implements Viewed {
 
   /** @returns whether all of the work was used. */
   #compact(work: number, owner: Owner): boolean {
-    for (let left = work; left > 0; ) {
+    for (let left = work; left > 0;) {
       const victim = this.#victim ?? this.#chooseVictim()
       if (!victim) return false
       const location = this.#location(victim.id, victim.offset)

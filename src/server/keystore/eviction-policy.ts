@@ -236,7 +236,7 @@ export class EvictionPolicy {
     let unwantedAge = 0
     if (chosen.size >= this.#liveCount) return null
     const enough = NEARLY_AS_IDLE * this.#usualScore
-    for (let seen = 0; seen < this.#liveCount; ) {
+    for (let seen = 0; seen < this.#liveCount;) {
       const sampleSize = highest >= enough ? SAMPLE_SIZE.least : SAMPLE_SIZE.most
       if (victim !== null && seen >= sampleSize) break
       const { slots, liveCount } = this.#parts[this.#handPart] as Part

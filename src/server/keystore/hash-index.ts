@@ -130,7 +130,7 @@ export class HashIndex {
 
   /** Calls `visit` once for each key in the range, in no particular order. It must change nothing. */
   forEachIn([first, last]: HashRange, visit: Visitor<void>): void {
-    for (let hash = first; hash <= last; ) {
+    for (let hash = first; hash <= last;) {
       const { slots, depth } = this.#pageOf(hash)
       for (let slot = 0; slot < slots.length; slot += 2) {
         const each = slots[slot] as number
@@ -144,7 +144,7 @@ export class HashIndex {
 
   /** Removes the keys with hashes from `first` to `last` whose location satisfies `isGone`. */
   sweep(first: number, last: number, isGone: Visitor<boolean>): void {
-    for (let hash = first; hash <= last; ) {
+    for (let hash = first; hash <= last;) {
       // Read the page's hash range first, because the sweep may merge the page.
       const width = 2 ** (32 - this.#pageOf(hash).depth)
       this.#sweepPage(hash, first, last, isGone)
@@ -207,7 +207,7 @@ export class HashIndex {
     const locations: number[] = []
     const [, last] = range
     const first = after === null ? range[0] : hashOf(after)
-    for (let hash = first; hash <= last; ) {
+    for (let hash = first; hash <= last;) {
       const { slots, depth } = this.#pageOf(hash)
       for (const slot of this.#slotsAfter(slots, hash, hash === first ? after : null)) {
         if (locations.length === countMax || (slots[slot] as number) > last) return locations
@@ -346,7 +346,7 @@ export class HashIndex {
 
   #sweepPage(hash: number, first: number, last: number, isGone: Visitor<boolean>): void {
     const page = this.#pageOf(hash)
-    for (let slot = 0; slot < page.slots.length; ) {
+    for (let slot = 0; slot < page.slots.length;) {
       const each = page.slots[slot] as number
       const location = page.slots[slot + 1] as number
       if (location === 0 || each < first || each > last || !isGone(location, each)) {

@@ -411,7 +411,7 @@ export class ItemStore {
   hasExpired(timeMs: number): boolean {
     const bounds = this.expiryBounds
     let bucket = bounds.nextDue(0, timeMs, NO_BUCKETS)
-    for (let examinedCount = 0; bucket !== null && examinedCount < SEARCHED_MAX; ) {
+    for (let examinedCount = 0; bucket !== null && examinedCount < SEARCHED_MAX;) {
       examinedCount += this.findExpired(bucket, timeMs, () => {})
       if (bounds.isDue(bucket, timeMs)) return true
       bucket = bounds.nextDue(bucket, timeMs, NO_BUCKETS)

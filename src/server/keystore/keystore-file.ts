@@ -464,7 +464,7 @@ class Reader {
 
   async readItems(header: KeystoreHeader, count: number, visitor: RecordVisitor): Promise<void> {
     for (const record of this.#batch) record.accessedS = Math.floor(header.timeMs / 1000)
-    for (let left = count; left > 0; ) {
+    for (let left = count; left > 0;) {
       left -= this.#takeItems(header, left, visitor)
       if (left > 0) await this.#readMore()
     }

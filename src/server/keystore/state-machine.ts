@@ -357,7 +357,7 @@ export class StateMachine {
     let reply = NOTHING
     let replySequence = 0
     let count = 0
-    for (let at = bodyStart; at < end; ) {
+    for (let at = bodyStart; at < end;) {
       if (hasVerb(memory, 'by', at)) {
         const run = readRun(memory, at)
         at = run.end
@@ -540,7 +540,7 @@ export class StateMachine {
   #applyEvict(command: Buffer): CommandReply {
     const victims = this.#victims
     const { evictsKept } = this
-    for (let at = VICTIMS_START; at < command.length; ) {
+    for (let at = VICTIMS_START; at < command.length;) {
       let count = 0
       while (at < command.length && count < PREFETCH_MAX) {
         at = (victims[count++] as VictimPosition).read(command, at)

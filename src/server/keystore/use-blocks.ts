@@ -68,7 +68,7 @@ export function decodeUses(
       if (isCount(use)) visit(view.getUint32(at, true), use)
     }
   }
-  for (let offset = 0; offset + HEADER_BYTES <= bytes.length; ) {
+  for (let offset = 0; offset + HEADER_BYTES <= bytes.length;) {
     const start = offset + HEADER_BYTES
     const end = endOfBlock(bytes, offset)
     if (end > bytes.length || crc32Of(bytes, start, end) >>> 0 !== bytes.readUInt32LE(offset + 4))

@@ -37,7 +37,7 @@ export async function findIntactEntries(
     const { header, end } = await readSegmentHeader(file, path)
     if (header) last = furthest(last, { term: header.termBefore, index: header.firstIndex - 1 })
     let intactEnd = header ? end : 0
-    for (let at = intactEnd; at < bytes.length; ) {
+    for (let at = intactEnd; at < bytes.length;) {
       const read = bytes[at] === LF ? null : reader.read(bytes, at)
       if (read?.kind !== 'entry' && !(read?.kind === 'seal' && read.seal.offset === at)) {
         at++

@@ -120,7 +120,7 @@ export async function isPreallocatedFrom(
   file: Pick<DiskFile, 'read'>,
   offset: number,
 ): Promise<boolean> {
-  for (let position = offset; ; ) {
+  for (let position = offset; ;) {
     const bytes = await file.read(position, EMPTY_LINES.length)
     if (!bytes.equals(EMPTY_LINES.subarray(0, bytes.length))) return false
     if (bytes.length < EMPTY_LINES.length) return true

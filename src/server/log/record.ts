@@ -236,7 +236,7 @@ export class RecordReader {
   /** Reads all records in a message payload; null if any is corrupt or truncated. */
   readAll(bytes: Buffer): LogEntry[] | null {
     const entries: LogEntry[] = []
-    for (let offset = 0; offset < bytes.length; ) {
+    for (let offset = 0; offset < bytes.length;) {
       const entry = this.#readEntryAt(bytes, offset)
       if (entry === null) return null
       entries.push(entry)

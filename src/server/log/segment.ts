@@ -152,7 +152,7 @@ interface ParsedChunk {
 
 function parseChunk(bytes: Buffer, reader: RecordReader): ParsedChunk {
   const records: ValidRecord[] = []
-  for (let end = 0; ; ) {
+  for (let end = 0; ;) {
     const next = reader.read(bytes, end)
     if (next.kind === 'bad' || next.kind === 'short') return { records, end, next }
     records.push(next)
@@ -178,7 +178,7 @@ export async function findLastSeal(
 ): Promise<{ seal: Seal; end: number } | null> {
   const size = await file.size()
   let found: { seal: Seal; end: number } | null = null
-  for (let position = offset; position < size; ) {
+  for (let position = offset; position < size;) {
     const bytes = await file.read(position, SCAN_CHUNK_BYTES)
     for (let at = bytes.indexOf('seal '); at !== -1; at = bytes.indexOf('seal ', at + 1)) {
       const lineStart = position + at

@@ -95,7 +95,7 @@ export class StoredEntries {
   async *#entriesFrom(mark: Mark, stopIndex: number, readAt: ReadAt): AsyncGenerator<LogEntry> {
     let position = mark.offset
     let wanted = READ_CHUNK_BYTES
-    for (let next = mark.index; next < stopIndex; ) {
+    for (let next = mark.index; next < stopIndex;) {
       const bytes = await readAt(position, wanted)
       let at = 0
       /** Full size of a partially read record. */

@@ -156,7 +156,7 @@ export class ClientListener {
     const { areSocketsKept, backlog = BACKLOG } = this.#options
     const endMs = clock.monotonicMs() + PAGE_MS
     const countMax = areSocketsKept ? 0 : this.#acceptedCount + backlog
-    for (let count = 0; count < Math.min(this.#acceptedCount, countMax); ) {
+    for (let count = 0; count < Math.min(this.#acceptedCount, countMax);) {
       if (clock.monotonicMs() >= endMs) break
       // A long pipeline can make each iteration so slow that the backlog would be left behind.
       if (clock.monotonicMs() >= endMs - PAGE_MS / 2) this.#setSuspended(true)
@@ -250,7 +250,7 @@ export class ClientListener {
     /** For each connection, when its socket last may have held more input. */
     const served = new Map(connections.map((connection) => [connection, -QUIET_MS]))
     for (const connection of served.keys()) connection.takeIsStreaming()
-    for (let nowMs = startMs; served.size > 0 && nowMs < endMs; ) {
+    for (let nowMs = startMs; served.size > 0 && nowMs < endMs;) {
       await sleep(timers, LINGER_POLL_MS)
       await pollNetwork(timers)
       nowMs = clock.monotonicMs()

@@ -324,7 +324,7 @@ export class ReadQueue {
   /** Executes the reads before this write, which this server is about to apply. */
   beforeApply(number: number): void {
     if (this.context.replies.isClosed) return
-    for (let batch = this.#batches?.[0]; batch && batch.writesBefore < number; ) {
+    for (let batch = this.#batches?.[0]; batch && batch.writesBefore < number;) {
       batch.barrierId++
       while (batch.executedCount < batch.reads.length) this.#executePinned(batch)
       batch = this.#shift()

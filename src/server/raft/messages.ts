@@ -120,5 +120,4 @@ export type Append<E extends Entry> = MessageOf<RaftShapes, 'append'> & {
 }
 
 export type Message<E extends Entry> =
-  | MessageOf<RaftShapes, Exclude<keyof RaftShapes, 'append'>>
-  | Append<E>
+  MessageOf<RaftShapes, Exclude<keyof RaftShapes, 'append'>> | Append<E>

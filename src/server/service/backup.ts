@@ -116,7 +116,7 @@ export class BackupReply {
 
   async #sendFile({ file, bytes }: Backup): Promise<void> {
     await this.#deliver(`BACKUP ${bytes}\r\n`)
-    for (let offset = 0; offset < bytes && !this.#isClosed; ) {
+    for (let offset = 0; offset < bytes && !this.#isClosed;) {
       const chunk = await file.read(offset, Math.min(CHUNK_BYTES, bytes - offset))
       if (chunk.length === 0) throw new Error('the file is shorter than it was')
       offset += chunk.length

@@ -98,7 +98,7 @@ function* dump(
 ): Generator<string, string> {
   let before = start
   let leftCount = linesMax
-  for (let last: string | null = null; ; ) {
+  for (let last: string | null = null; ;) {
     const part = partAfter(last)
     if (typeof part === 'string') {
       yield `${before}SERVER_ERROR ${part}\r\n`

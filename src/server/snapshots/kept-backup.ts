@@ -139,7 +139,7 @@ class Spool {
   /** Yields no empty chunk. @throws Error if the disk has changed the file. */
   async *chunks(): AsyncGenerator<Buffer> {
     let crc = 0
-    for (let offset = 0; this.#file && offset < this.#fileBytes; ) {
+    for (let offset = 0; this.#file && offset < this.#fileBytes;) {
       const chunk = await this.#file.read(offset, Math.min(CHUNK_BYTES, this.#fileBytes - offset))
       if (chunk.length === 0) break
       offset += chunk.length

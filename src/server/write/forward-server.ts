@@ -104,7 +104,7 @@ export class ForwardServer {
         proposer.proposeRun({ session: sessionId, run: heard, heard, count: 0 }, [])
       return
     }
-    for (let start = 0; start < requests.length; ) {
+    for (let start = 0; start < requests.length;) {
       const run = runOf(requests[start]?.id ?? 0)
       let end = start
       while (end < requests.length && runOf(requests[end]?.id ?? 0) === run) end++

@@ -25,13 +25,7 @@ export interface WriteFacts {
 }
 
 export type WriteWay =
-  | 'batch'
-  | 'split'
-  | 'volatile'
-  | 'deferred'
-  | 'unchanged'
-  | 'outOfOrder'
-  | 'log'
+  'batch' | 'split' | 'volatile' | 'deferred' | 'unchanged' | 'outOfOrder' | 'log'
 
 export function wayOf(facts: WriteFacts): WriteWay {
   if (facts.isBatch) {

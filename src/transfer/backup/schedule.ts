@@ -30,7 +30,7 @@ export async function runSchedule(
   const lastMs = await newestMs()
   const ageMs = lastMs === null ? null : clock.wallMs() - lastMs
   if (ageMs !== null && ageMs >= -AHEAD_MS_MAX) await wait(everyMs - Math.max(0, ageMs))
-  for (let retryCount = 0; ; ) {
+  for (let retryCount = 0; ;) {
     const startMs = clock.monotonicMs()
     if (await backUp()) {
       retryCount = 0

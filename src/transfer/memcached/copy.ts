@@ -138,7 +138,7 @@ export class Copy {
       await state.rewrite({ ...state.header, isUnchecked: false })
     }
     // The second pass finds the items that the first listing has missed.
-    for (let isLast = false; ; ) {
+    for (let isLast = false; ;) {
       await this.#assertCopiesExist()
       onPass?.(last, io.clock.wallMs() - startMs)
       if (isLast) break
@@ -330,7 +330,7 @@ export class Copy {
       )
     }
     onNote(`removing from ${target.name} ${what}`)
-    for (const left = [...keys]; left.length > 0; ) {
+    for (const left = [...keys]; left.length > 0;) {
       if (signal.aborted) throw new InterruptedError('interrupted while removing keys')
       const requests = left.splice(-KEYS_AT_ONCE).map((key) => ({ kind: 'delete', key }) as const)
       const why = (await target.ask(requests)).find((answer) => answer.why)?.why

@@ -105,7 +105,7 @@ export class MemcachedLink {
 
   async #receive(count: number): Promise<void> {
     const chunks = [this.#input]
-    for (let { length } = this.#input; length < count; ) {
+    for (let { length } = this.#input; length < count;) {
       while (this.#arrived.length === 0) await this.#change()
       for (const chunk of this.#arrived.splice(0)) {
         chunks.push(chunk)

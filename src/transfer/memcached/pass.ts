@@ -94,7 +94,7 @@ export class CopyPass {
     for (const entry of state.records) if (this.#isDue(entry[1])) changed.push(entry)
     // A full target later evicts the oldest copies first, so those must be the least used.
     const due = changed.sort((a, b) => a[1].accessedS - b[1].accessedS).map(([key]) => key)
-    for (let first = 0; first < due.length; ) {
+    for (let first = 0; first < due.length;) {
       const batch = this.#batchFrom(due, first)
       await this.#update(batch)
       first += batch.length

@@ -92,7 +92,7 @@ class Pages {
   /** An item that exceeds the largest chunk takes several. */
   add(bytes: number): void {
     const { chunkSizes } = this.#layout
-    for (let leftBytes = bytes; leftBytes > 0; ) {
+    for (let leftBytes = bytes; leftBytes > 0;) {
       const size = chunkSizes.find((each) => each >= leftBytes) ?? (chunkSizes.at(-1) as number)
       const freeCount = this.#freeCounts.get(size)
       if (!freeCount) this.count++

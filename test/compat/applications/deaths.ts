@@ -32,7 +32,7 @@ export async function killAndReviveLeader(site: Site): Promise<Death> {
 }
 
 async function killWhenCalm(site: Site): Promise<Omit<Death, 'experiences'>> {
-  for (let waitedMs = 0; ; ) {
+  for (let waitedMs = 0; ;) {
     const leader = await findLeader(site)
     if (leader === site.front) {
       // The move loads the host, which may cause a back-off or an election.

@@ -14,7 +14,7 @@ export async function shrink(
     return true
   }
   for (let size = Math.ceil(batches.length / 2); size >= 1; size = Math.floor(size / 2)) {
-    for (let at = 0; at < batches.length; ) {
+    for (let at = 0; at < batches.length;) {
       const isLess = await attempt(batches.toSpliced(at, size))
       if (!isLess) at += size
     }

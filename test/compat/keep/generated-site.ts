@@ -74,7 +74,7 @@ export class GeneratedSite {
         pages.push(this.#page(user, application.create))
       }
     }
-    for (let bytes = 0; bytes < crawlerBytes; ) {
+    for (let bytes = 0; bytes < crawlerBytes;) {
       const crawler = this.#newSession(dice.pick(this.#applications))
       pages.push(this.#page(crawler, crawler.application.create))
       bytes += crawler.bytes

@@ -46,7 +46,7 @@ async function writeUntil(end: Promise<unknown>): Promise<number[]> {
 
 async function listAll(prefix: string): Promise<number> {
   let count = 0
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const query = `prefix=${prefix}&limit=1000&after=${after}`
     const response = await fetch(`http://127.0.0.1:${http.portOf(leader)}/v1/keys?${query}`)
     const { keys, next } = (await response.json()) as { keys: unknown[]; next: string | null }

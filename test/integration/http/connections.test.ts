@@ -73,7 +73,7 @@ describe('pipelined requests', () => {
 
 /** Waits until a number stays what it is. */
 async function settled(number: () => number): Promise<void> {
-  for (let before = Number.NaN; before !== number(); ) {
+  for (let before = Number.NaN; before !== number();) {
     before = number()
     await new Promise((resolve) => setTimeout(resolve, 500))
   }

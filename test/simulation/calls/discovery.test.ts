@@ -79,7 +79,7 @@ test('a client of a slow standalone server learns of its growth, and fails over'
   first.kill(10)
   await cluster.pass(2_000)
   const writeFor = async (ms: number) => {
-    for (const endMs = cluster.world.nowMs + ms; cluster.world.nowMs < endMs; ) {
+    for (const endMs = cluster.world.nowMs + ms; cluster.world.nowMs < endMs;) {
       await within(cluster, 6_000, client.set('k', 'v'))
     }
   }

@@ -43,7 +43,7 @@ test.each(seeds)(
           if (!(error instanceof StoreError)) throw error
           if (error.definite) continue
           unknownCount++
-          for (let isSure = false; !isSure; ) {
+          for (let isSure = false; !isSure;) {
             isSure = await client.set('marker', 'x', { timeoutMs: 300_000 }).then(
               () => true,
               () => false,

@@ -77,7 +77,7 @@ test.each(chosenSeeds(1))('quiet binary pipelines work across shards: seed %d', 
     }
     ask(OPCODE.noop, '', OK)
     got = ''
-    for (let at = 0; at < request.length; ) {
+    for (let at = 0; at < request.length;) {
       const end = at + world.integer(1, world.chance(0.5) ? 1_000 : 100_000)
       stream.write(request.slice(at, end))
       if (world.chance(0.5)) await cluster.pass(world.between(0, 3))

@@ -8,7 +8,7 @@ import { inPreset, planOf, seedsWhere, simulate } from '../harness/plans/presets
 function coveringPlans(): DeploymentPlan[] {
   const plans = [...seedsWhere(inPreset('token'), { count: 500 })].map(planOf) as DeploymentPlan[]
   const chosen: DeploymentPlan[] = []
-  for (let missing = Object.keys(STEPS) as StepName[]; missing.length > 0; ) {
+  for (let missing = Object.keys(STEPS) as StepName[]; missing.length > 0;) {
     const gain = ({ steps }: DeploymentPlan) =>
       missing.filter((name) => steps.includes(name)).length
     const best = plans.reduce((a, b) => (gain(b) > gain(a) ? b : a))

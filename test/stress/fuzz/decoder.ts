@@ -101,7 +101,7 @@ export function randomChunks(bytes: Buffer, dice: Dice): Buffer[] {
 export function shrink({ text }: Input, find: (text: string) => string | null): string {
   let best = text
   for (let size = best.length >> 1; size >= 1; size >>= 1) {
-    for (let at = 0; at < best.length; ) {
+    for (let at = 0; at < best.length;) {
       const smaller = best.slice(0, at) + best.slice(at + size)
       if (find(smaller) !== null) best = smaller
       else at += size

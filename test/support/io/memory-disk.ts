@@ -44,13 +44,7 @@ export const CRASH_POLICIES: readonly CrashPolicy[] = [
 ]
 
 export type MutationKind =
-  | 'makeDirectory'
-  | 'create'
-  | 'write'
-  | 'datasync'
-  | 'rename'
-  | 'remove'
-  | 'syncDirectory'
+  'makeDirectory' | 'create' | 'write' | 'datasync' | 'rename' | 'remove' | 'syncDirectory'
 
 export interface Mutation {
   readonly kind: MutationKind
@@ -579,7 +573,7 @@ export class MemoryDisk implements Disk {
   }
 
   #writeSomeSectors(contents: Contents, bytes: Buffer, offset: number): void {
-    for (let from = 0; from < bytes.length; ) {
+    for (let from = 0; from < bytes.length;) {
       const to = Math.min(bytes.length, from + SECTOR_BYTES - ((offset + from) % SECTOR_BYTES))
       if (this.#survives('random')) contents.write(bytes.subarray(from, to), offset + from)
       from = to

@@ -88,7 +88,7 @@ export function readReplyPacket(
 /** Parses a text that consists of complete replies. */
 export function replyPackets(text: string): ReplyPacket[] {
   const replies: ReplyPacket[] = []
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const next = readReplyPacket(text, at)
     if (!next) throw new Error(`unfinished reply: ${JSON.stringify(text.slice(at, at + 100))}`)
     replies.push(next.reply)

@@ -46,7 +46,7 @@ export class KeptVictims {
     const taken = new Set(sparedKey === null ? [] : [hashOf(sparedKey)])
     const isEligible = ({ hash }: EvictionCandidate): boolean =>
       !taken.has(hash) && !this.#options.reclaimer.isChosen(hash)
-    for (let bytes = 0; bytes < wantedBytes; ) {
+    for (let bytes = 0; bytes < wantedBytes;) {
       if (this.#candidates.length === 0) this.#candidates = this.#sample(isEligible)
       const candidate = this.#candidates.shift()
       if (!candidate) break

@@ -260,7 +260,7 @@ export class Reclaimer {
 
   /** Proposes to evict items until `pendingBytes` reaches the goal or none are left. */
   #evict(goalBytes: number): void {
-    for (let isAnyLeft = true; isAnyLeft && this.#pendingBytes < goalBytes; ) {
+    for (let isAnyLeft = true; isAnyLeft && this.#pendingBytes < goalBytes;) {
       const victims: ChosenVictim[] = []
       let bytes = 0
       while (victims.length < LINE_VICTIMS_MAX && this.#pendingBytes + bytes < goalBytes) {

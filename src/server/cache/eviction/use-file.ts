@@ -147,7 +147,7 @@ async function saveUses(
 }
 
 function* blocksOf(items: ItemStore, signal?: AbortSignal): Generator<Buffer> {
-  for (let first = 0; first < HASHES; ) {
+  for (let first = 0; first < HASHES;) {
     signal?.throwIfAborted()
     const { block, last } = encodeUses(items, first, BLOCK_ITEMS)
     first = last + 1

@@ -103,7 +103,7 @@ export class VolatileMemory {
     if (this.#budget.isLeft) this.#sweepBucket()
     const hash = line && hashOfCommand(line)
     if (hash !== null) spared.add(hash | 0)
-    for (let freedBytes = 0; this.#excessBytes > 0; ) {
+    for (let freedBytes = 0; this.#excessBytes > 0;) {
       if (freedBytes >= bytesMax) return true
       const victim = nextVictimIn(this.#cache, spared)
       const logged = this.#evictLoggedBefore(victim)

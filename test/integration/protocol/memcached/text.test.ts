@@ -1057,9 +1057,13 @@ describe('fuzz', () => {
 
   test('nearly valid commands decode the same, wherever they are split', () => {
     fc.assert(
-      fc.property(stream(), fc.iterator(fc.integer({ min: 1, max: 20 }), { minLength: Infinity }), (bytes, sizes) => {
-        expect(decode(cutBy(bytes, sizes))).toEqual(decode([bytes]))
-      }),
+      fc.property(
+        stream(),
+        fc.iterator(fc.integer({ min: 1, max: 20 }), { minLength: Infinity }),
+        (bytes, sizes) => {
+          expect(decode(cutBy(bytes, sizes))).toEqual(decode([bytes]))
+        },
+      ),
       { numRuns: 1_000 },
     )
   })
@@ -1140,7 +1144,7 @@ function cut(bytes: Buffer, size: number): Buffer[] {
 
 function cutBy(bytes: Buffer, sizes: Iterator<number>): Buffer[] {
   const chunks: Buffer[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const size: number = sizes.next().value ?? 1
     chunks.push(Buffer.from(bytes.subarray(at, at + size)))
     at += size

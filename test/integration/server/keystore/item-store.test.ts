@@ -44,7 +44,7 @@ function contentsOf(items: Iterable<readonly [string, KeystoreItem]>): string[] 
 
 /** Lets an idle store return its memory, as a server does within a minute. */
 function shrink(store: ItemStore): void {
-  for (let nowMs = 0; nowMs < 60_000; ) if (!store.shrink(nowMs)) nowMs += 250
+  for (let nowMs = 0; nowMs < 60_000;) if (!store.shrink(nowMs)) nowMs += 250
 }
 
 /** Sets so many keys: prefix0, prefix1, ... */

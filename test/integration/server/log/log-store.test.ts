@@ -42,7 +42,7 @@ function contentsOf(disk: MemoryDisk, sequence: number): string[] {
   const bytes = disk.bytes(segmentPath(sequence))
   const reader = new RecordReader(CLUSTER)
   const contents: string[] = []
-  for (let at = bytes.indexOf('\n') + 1; at < bytes.length; ) {
+  for (let at = bytes.indexOf('\n') + 1; at < bytes.length;) {
     const read = reader.read(bytes, at)
     if (read.kind === 'entry') contents.push(`${read.entry.term}/${read.entry.index}`)
     else if (read.kind === 'seal') contents.push(`seal ${read.seal.index}/${read.seal.commitIndex}`)

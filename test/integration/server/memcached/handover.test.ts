@@ -73,7 +73,7 @@ test.each([
     await once(socket, 'data')
     let unreadBytes = -1
     await stop(async (stream) => {
-      for (let chunk: Buffer = Buffer.alloc(0); chunk.at(-1) !== '!'.charCodeAt(0); ) {
+      for (let chunk: Buffer = Buffer.alloc(0); chunk.at(-1) !== '!'.charCodeAt(0);) {
         if (chunk.length === 0) await sleep(1)
         chunk = stream.read(2 ** 16)
         unreadBytes += chunk.length

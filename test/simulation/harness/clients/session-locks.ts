@@ -87,7 +87,7 @@ export async function checkLockReadBack(
   await client.ask(`set session:first 0 0 0 noreply\r\n\r\n${addOf('php:read')}`)
   endStall()
   let wasRead = false
-  for (const endMs = cluster.world.nowMs + 200; cluster.world.nowMs < endMs; ) {
+  for (const endMs = cluster.world.nowMs + 200; cluster.world.nowMs < endMs;) {
     const reply = await client.ask('mg php:read\r\n')
     if (wasRead && reply === 'EN\r\n') fail('a lock that was read is not evicted', 'php:read')
     wasRead ||= reply === 'HD\r\n'

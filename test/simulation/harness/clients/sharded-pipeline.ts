@@ -132,7 +132,7 @@ export class Pipeline {
     const text = requests.map((request) => request.text).join('')
     this.#asked.push(...requests)
     const stream = this.#stream
-    for (let at = 0; at < text.length; ) {
+    for (let at = 0; at < text.length;) {
       const end = world.chance(0.5) ? text.length : at + world.integer(1, 100_000)
       stream.write(text.slice(at, end))
       at = end

@@ -82,7 +82,7 @@ export class HolderRun {
     const readers = new SteadyReaders(cluster, this.#driver)
     const clocks = new StoppedClocks(cluster, this.#driver, this.#plan.timing)
     faults.start()
-    for (const endMs = world.nowMs + FAULTS_MS; world.nowMs < endMs; ) {
+    for (const endMs = world.nowMs + FAULTS_MS; world.nowMs < endMs;) {
       await world.runFor(world.between(200, 2_000))
       if (actions.includes('stopped clocks')) await clocks.strike()
       if (!actions.includes('flush')) continue

@@ -165,7 +165,7 @@ export class Trial {
   }
 
   #idle(): void {
-    for (const endMs = this.#nowMs + 10_000; this.#nowMs < endMs; ) {
+    for (const endMs = this.#nowMs + 10_000; this.#nowMs < endMs;) {
       if (!this.#store.shrink(this.#nowMs)) this.#nowMs += 250
     }
     if (this.#views.length === 0) this.#neededBytes = 0

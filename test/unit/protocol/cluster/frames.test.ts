@@ -38,7 +38,7 @@ test('frames round-trip byte by byte and split anywhere', () => {
       expect(decode([bytes])).toEqual(plain)
       expect(decode(Array.from(bytes, (byte) => Buffer.from([byte])))).toEqual(plain)
       const chunks: Buffer[] = []
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const size: number = cuts.next().value ?? 1
         chunks.push(Buffer.from(bytes.subarray(at, at + size)))
         at += size

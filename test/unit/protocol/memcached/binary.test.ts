@@ -357,7 +357,7 @@ describe('sets that arrive together', () => {
   test('fit into an entry of the log', () => {
     const decoder = new BinaryDecoder(OPEN)
     decoder.push(bytesOf(set('a', 'x'.repeat(5_000)).repeat(10)))
-    for (let left = 10; left > 0; ) {
+    for (let left = 10; left > 0;) {
       const request = decoder.next(64)
       if (request?.kind !== 'sets') throw new Error('no sets')
       expect(request.commands.length).toBeLessThanOrEqual(16 * 1024)
