@@ -49,10 +49,9 @@ if (purpose !== undefined && process.platform === 'win32') {
   process.exit(1)
 }
 
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-if (major < 20 || (major === 20 && minor < 19)) {
+if (Number.parseInt(process.versions.node, 10) < 26) {
   console.error(
-    `raftcached needs Node.js 20.19 or later, but ${process.execPath} is ${process.versions.node}: upgrade Node.js, or install raftcached's .deb or tarball, which include it.`,
+    `raftcached needs Node.js 26 or later, but ${process.execPath} is ${process.versions.node}: upgrade Node.js, or install raftcached's .deb or tarball, which include it.`,
   )
   process.exit(1)
 }

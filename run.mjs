@@ -6,10 +6,9 @@
  *
  * and `npm run SCRIPT -- --help` lists the names. The remaining arguments go to the task.
  */
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
-import { delimiter, join } from 'node:path'
 
 /**
  * @typedef {object} Command
@@ -107,29 +106,7 @@ async function main([script = '', ...args]) {
 
   for (const command of task.setup) await run(command)
   const taskArgs = isNamed ? args.slice(1) : args
-  const command = { ...task.command, args: [...task.command.args, ...taskArgs] }
-  await run(script === 'bench' || name === 'all' ? onShippedNode(command) : command)
-}
-
-/**
- * Uses the major version of Node.js in .node-version, or in $NODE_MAJOR.
- * That build may need shared libraries, so the tests package this Node.js instead, or $PACKAGE_NODE.
- * @param {Command} command Its program is Node.js.
- * @returns {Command}
- */
-function onShippedNode(command) {
-  const { NODE_MAJOR = '', PACKAGE_NODE = process.execPath, PATH } = process.env
-  try {
-    const directory = execFileSync('test/install-node.sh', [NODE_MAJOR], {
-      encoding: 'utf8',
-    }).trim()
-    const env = { ...command.env, PACKAGE_NODE, PATH: `${directory}${delimiter}${PATH}` }
-    return { ...command, program: join(directory, 'node'), env }
-  } catch {
-    return fail(
-      `to use this Node.js instead, set NODE_MAJOR=${process.versions.node.split('.')[0]}`,
-    )
-  }
+  await run({ ...task.command, args: [...task.command.args, ...taskArgs] })
 }
 
 /**

@@ -2,7 +2,7 @@
  * Measures what depends on the version of Node.js: peak memory, pages from a cold start, and idle CPU.
  *
  *     npm run bench -- runtime --against-build ../previous
- *     NODE_MAJOR=26 npm run bench -- runtime --only memory
+ *     npm run bench -- runtime --only memory
  *
  * conda-forge's builds of Node.js lack a startup snapshot, and so take a few MiB more than official builds.
  */

@@ -104,7 +104,7 @@ function changelog(): string {
 /** The newest version of the C library whose symbols the programs use. */
 function glibcVersion(installation: string): string {
   const programs = pathsIn(installation).filter(
-    (path) => path.endsWith('.node') || (path.endsWith(NODE) && fs.lstatSync(path).isFile()),
+    (path) => path.endsWith('.node') || path.endsWith(NODE),
   )
   const minors = programs.flatMap((path) => {
     return [...fs.readFileSync(path, 'latin1').matchAll(/\0GLIBC_2\.(\d+)/g)].map(([, minor]) =>

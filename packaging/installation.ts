@@ -22,14 +22,13 @@ export function pathsIn(root: string): string[] {
 export async function assemble(root: string, runtime: Runtime): Promise<void> {
   unpackNpmPackage(root)
   const licenses = moduleLicenses(root)
-  if (runtime.isIncluded) licenses.unshift([`Node.js ${runtime.version}`, runtime.license])
+  licenses.unshift([`Node.js ${runtime.version}`, runtime.license])
   writeFile(join(root, LICENSES), licenses.map(([name, text]) => `${name}\n\n${text}`).join('\n\n'))
 
   const command = join(root, 'bin', 'raftcached')
   for (const path of pathsIn(root)) fs.chmodSync(path, fs.statSync(path).isFile() ? 0o644 : 0o755)
-  addRuntime(join(root, NODE), runtime)
-  fs.cpSync('packaging/raftcached', command)
-  fs.chmodSync(command, 0o755)
+  copyProgram(runtime.path, join(root, NODE))
+  copyProgram('packaging/raftcached', command)
 
   writeFile(join(root, 'share/man/man1/raftcached.1'), await manualPage())
   // A shell loads these files for `raftcached`, and other programs may have the other two names.
@@ -41,14 +40,9 @@ export async function assemble(root: string, runtime: Runtime): Promise<void> {
   writeFile(join(root, 'share/zsh/vendor-completions/_raftcached'), zsh)
 }
 
-function addRuntime(path: string, runtime: Runtime): void {
-  fs.mkdirSync(dirname(path))
-  if (runtime.isIncluded) {
-    fs.cpSync(runtime.path, path)
-    fs.chmodSync(path, 0o755)
-  } else {
-    fs.symlinkSync(runtime.path, path)
-  }
+function copyProgram(from: string, to: string): void {
+  fs.cpSync(from, to)
+  fs.chmodSync(to, 0o755)
 }
 
 function unpackNpmPackage(root: string): void {

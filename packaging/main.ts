@@ -1,4 +1,4 @@
-/** `npm run package` builds a tarball and a .deb that contain Node.js, or a .deb that depends on `nodejs`. */
+/** `npm run package` builds a tarball and a .deb that contain Node.js. */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -10,9 +10,7 @@ import { run } from './run.ts'
 import { examineRuntime, supportWarning } from './runtime.ts'
 
 const program = new Command('npm run package --')
-  .description(
-    "Builds a tarball and a .deb that contain Node.js. With a distribution's Node.js, builds only a .deb, which depends on nodejs.",
-  )
+  .description('Builds a tarball and a .deb that contain Node.js.')
   .option('--out <dir>', 'where to put the files', 'packages')
   .option('--node <path>', 'the Node.js to include', process.execPath)
   .parse()
@@ -24,26 +22,17 @@ process.umask(0o022)
 const directory = mkdtempSync(join(tmpdir(), 'raftcached-package-'))
 try {
   const runtime = examineRuntime(flags.node)
-  // A distribution supplies its own security fixes.
-  const warning = runtime.isIncluded && supportWarning(runtime.version, new Date())
+  const warning = supportWarning(runtime.version, new Date())
   if (warning) console.error(`warning: ${warning}`)
   mkdirSync(out, { recursive: true })
   const name = `raftcached-${VERSION}-linux-${process.arch}`
-  console.error(
-    `collecting raftcached ${VERSION} ${runtime.isIncluded ? 'and' : 'for'} Node.js ${runtime.version}`,
-  )
+  console.error(`collecting raftcached ${VERSION} and Node.js ${runtime.version}`)
   await assemble(join(directory, name), runtime)
 
-  if (runtime.isIncluded) {
-    console.error('compressing the tarball')
-    const tarball = join(out, `${name}.tar.gz`)
-    run('tar', '--owner=0', '--group=0', '--sort=name', '-czf', tarball, '-C', directory, name)
-    console.log(tarball)
-  } else {
-    console.error(
-      "the .deb will use this distribution's nodejs package; for a tarball, pass --node with a build from nodejs.org",
-    )
-  }
+  console.error('compressing the tarball')
+  const tarball = join(out, `${name}.tar.gz`)
+  run('tar', '--owner=0', '--group=0', '--sort=name', '-czf', tarball, '-C', directory, name)
+  console.log(tarball)
 
   console.error('compressing the .deb')
   console.log(buildDeb(join(directory, name), join(directory, 'deb'), out, runtime))

@@ -38,6 +38,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/token/moves',
     'simulation/token/formation',
     'e2e/token-cluster',
+    'e2e/client-failover',
     'simulation/missing-servers',
     'simulation/slow',
     'simulation/stalled-follower',

@@ -34,7 +34,7 @@ jobs:
     timeout-minutes: 90
     # The tests need Debian's packages, and root for namespaces and mounts.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     strategy:
       fail-fast: false

@@ -15,7 +15,7 @@ jobs:
     timeout-minutes: 30
     # The tests need Debian's packages, and root for namespaces and mounts.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -32,7 +32,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 22, 24, 26]
+        node: [26, latest]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5

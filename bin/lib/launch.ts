@@ -5,15 +5,14 @@
 import { refuseDebugger } from './no-debugger.ts'
 
 /** As in the `engines` of package.json. */
-const OLDEST_NODE = { major: 20, minor: 19 }
+const OLDEST_NODE = 26
 /** Node.js exits with this status if a program awaits something that can never happen. */
 const EXIT_UNSETTLED = 13
 
 export function launch(load: () => Promise<unknown>): void {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-  if (major < OLDEST_NODE.major || (major === OLDEST_NODE.major && minor < OLDEST_NODE.minor)) {
+  if (Number.parseInt(process.versions.node, 10) < OLDEST_NODE) {
     process.stderr.write(
-      `raftcached needs Node.js ${OLDEST_NODE.major}.${OLDEST_NODE.minor} or later, but ${process.execPath} is ${process.versions.node}: upgrade Node.js, or install raftcached's .deb or tarball, which include it.\n`,
+      `raftcached needs Node.js ${OLDEST_NODE} or later, but ${process.execPath} is ${process.versions.node}: upgrade Node.js, or install raftcached's .deb or tarball, which include it.\n`,
     )
     process.exit(settingsExitStatus())
   }

@@ -1,5 +1,5 @@
 # From the top of the repository: docker build -f examples/deploy/Dockerfile -t raftcached .
-ARG NODE_IMAGE=docker.io/library/node:24-bookworm-slim
+ARG NODE_IMAGE=docker.io/library/node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /build

@@ -154,13 +154,13 @@ test('lines for the journal are plain text with a priority, unless the stream is
 test('a Node.js that is too old gets one sentence', () => {
   writeFileSync(
     at('old.cjs'),
-    "Object.defineProperty(process.versions, 'node', { value: '18.19.0' })",
+    "Object.defineProperty(process.versions, 'node', { value: '24.11.0' })",
   )
   for (const name of ['store', 'client', 'raftcached'] as const) {
     const { status, stderr } = spawnSync(process.execPath, ['-r', at('old.cjs'), commandPath(name)])
     expect([status, `${stderr}`]).toEqual([
       1,
-      expect.stringMatching(/^raftcached needs Node.js 20.19 .*18.19.0.*\n$/),
+      expect.stringMatching(/^raftcached needs Node.js 26 .*24.11.0.*\n$/),
     ])
   }
 })

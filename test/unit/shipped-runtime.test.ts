@@ -1,12 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import {
-  dependenciesIn,
-  examineRuntime,
-  isOfDistribution,
-  supportWarning,
-} from '../../packaging/runtime.ts'
+import { dependenciesIn, examineRuntime, supportWarning } from '../../packaging/runtime.ts'
 
 const ldd = (...names: string[]) =>
   ['\tlinux-vdso.so.1 (0x1)', ...names.map((name) => `\t${name} => /lib/${name} (0x2)`)].join('\n')
@@ -25,29 +20,19 @@ test('a runtime is refused if the package cannot supply its libraries', () => {
   expect(() => dependenciesIn('node', ldd('libc.so.6', 'libz.so.1'))).toThrow('(libz.so.1)')
 })
 
-test("only the system's Node.js with shared libraries becomes a dependency", () => {
-  const shared = ldd('libc.so.6', 'libnode.so.115')
-  expect(isOfDistribution('/usr/bin/node', shared)).toBe(true)
-  expect(isOfDistribution('/opt/conda/bin/node', shared)).toBe(false)
-  expect(isOfDistribution('/usr/bin/node', ldd('libc.so.6', 'libstdc++.so.6'))).toBe(false)
-})
-
 test.each([
   ['missing', 'is not a file'],
   ['test', 'is not a file'],
   ['README.md', 'does not run as Node.js'],
-  ['/bin/echo', 'is not Node.js 20.19 or later'],
+  ['/bin/echo', 'is not Node.js 26 or later'],
 ])('--node %s is refused', (path, message) => {
   expect(() => examineRuntime(path)).toThrow(message)
 })
 
-test.each([
-  ['20.19.0', '2026-04-30', '2026-05-01'],
-  ['24.1.0', '2028-04-30', '2028-05-01'],
-  ['25.0.0', '2026-05-31', '2026-06-01'],
-])('Node.js %s is supported until %s', (version, last, next) => {
-  expect(supportWarning(version, new Date(last))).toBeNull()
-  expect(supportWarning(version, new Date(next))).toContain('no security fixes')
+test('a Node.js without security fixes gets a warning', () => {
+  expect(supportWarning('26.1.0', new Date('2029-04-30'))).toBeNull()
+  expect(supportWarning('26.1.0', new Date('2029-05-01'))).toContain('no security fixes')
+  expect(supportWarning('28.0.0', new Date('2029-05-01'))).toBeNull()
 })
 
 test('the image has the version in .node-version', () => {

@@ -7,7 +7,7 @@ import { clientMemoryFor } from './client-memory.ts'
  * with 50 clients, pipelines, and values of up to 1 MiB. `MemoryUse` has the parts.
  *
  * At a limit of 64 MiB, two loads can exceed it by about 5 MiB: continuous writes of 100 kB to a
- * cluster, and on Node.js 26, deep pipelines of large writes.
+ * cluster, and deep pipelines of large writes.
  */
 export const PEAK_FACTOR = 1.6
 

@@ -89,7 +89,7 @@ async function use(folder: string, port: number): Promise<string> {
 
 /** TypeScript 5 resolves packages for `module: commonjs` without reading their `exports`. */
 async function useFromCommonJs(folder: string): Promise<string> {
-  await run('npm', ['install', '--no-audit', '--no-fund', 'typescript@5', '@types/node@20'], {
+  await run('npm', ['install', '--no-audit', '--no-fund', 'typescript@5', '@types/node@26'], {
     cwd: folder,
   })
   const source = `import { type Client, connect } from 'raftcached'

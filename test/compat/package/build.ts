@@ -1,13 +1,24 @@
 /** Builds the packages with little compression, from the `dist` that the tests use. */
-import { execFile } from 'node:child_process'
-import { readdirSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { promisify } from 'node:util'
+import { cpSync, readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { buildOnce, buildOrReuse } from '../../support/artifacts.ts'
 import { ROOT } from '../../support/root.ts'
+import { execute } from './debian.ts'
 
-/** A package needs a self-contained Node.js, which conda-forge's build is not. */
-const NODE = process.env.PACKAGE_NODE ?? process.execPath
+export const NODE_LICENSE = 'The text of the LICENSE file beside the packaged Node.js'
+
+/**
+ * Lays out a self-contained Node.js as nodejs.org does, because some installations omit the license.
+ * @returns the path of the program.
+ */
+async function nodeToPackage(): Promise<string> {
+  const directory = await buildOnce('node', async (prefix) => {
+    const program = process.env.PACKAGE_NODE ?? process.execPath
+    cpSync(program, join(prefix, 'bin', 'node'), { dereference: true })
+    writeFileSync(join(prefix, 'LICENSE'), NODE_LICENSE)
+  })
+  return join(directory, 'bin', 'node')
+}
 
 export async function buildPackages(
   compressor: 'gzip' | 'none' = 'none',
@@ -18,22 +29,29 @@ export async function buildPackages(
     DPKG_DEB_COMPRESSOR_LEVEL: '1',
   }
   const directory = await buildOnce(`packages-${compressor}`, async (out) => {
-    const args = [join(ROOT, 'dist-test', 'packaging', 'main.js'), '--out', out, '--node', NODE]
-    const { stderr } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env })
-    process.stdout.write(`the package contains ${/Node\.js \d+\.\S+/.exec(stderr)}, from ${NODE}\n`)
+    const node = await nodeToPackage()
+    const args = [join(ROOT, 'dist-test', 'packaging', 'main.js'), '--out', out, '--node', node]
+    const { stderr } = await execute(process.execPath, args, { cwd: ROOT, env })
+    process.stdout.write(`the package contains ${/Node\.js \d+\.\S+/.exec(stderr)}\n`)
   })
   const named = (suffix: string) =>
     join(directory, `${readdirSync(directory).find((name) => name.endsWith(suffix))}`)
   return { deb: named('.deb'), tarball: named('.tar.gz') }
 }
 
+/** Extracts and builds an earlier commit, with the dependencies of its own lock file. */
+export async function checkOutRelease(commit: string, directory: string): Promise<void> {
+  const script = 'mkdir "$2"; git -C "$1" archive $0 | tar -x -C "$2"; cd "$2"; npm ci'
+  await execute('bash', ['-ec', script, commit, ROOT, directory])
+}
+
 /** Builds the .deb of an earlier commit, as COMMIT.deb. */
 export async function buildReleasedDeb(commit: string): Promise<string> {
-  const script = `mkdir source; git -C "$1" archive $0 | tar -x -C source; cp -a "$1/node_modules" source
-    (cd source; npm run build; DPKG_DEB_COMPRESSOR_TYPE=none npm run package); mv source/packages/*.deb $0.deb; rm -r source`
-  const env = { ...process.env, PATH: `${dirname(NODE)}:${process.env.PATH}` }
-  const directory = await buildOrReuse(`package-${commit}`, (cwd) =>
-    promisify(execFile)('bash', ['-ec', script, commit, ROOT], { cwd, env }),
-  )
+  const script = `(cd source; DPKG_DEB_COMPRESSOR_TYPE=none npm run package -- --node "$1")
+    mv source/packages/*.deb $0.deb; rm -r source`
+  const directory = await buildOrReuse(`package-${commit}`, async (cwd) => {
+    await checkOutRelease(commit, join(cwd, 'source'))
+    await execute('bash', ['-ec', script, commit, await nodeToPackage()], { cwd })
+  })
   return join(directory, `${commit}.deb`)
 }

@@ -8,7 +8,7 @@ import { readPage } from '../../support/docs/pages.ts'
 import { longDescribe } from '../../support/long.ts'
 import { freePorts } from '../../support/ports.ts'
 import { makeDirectory } from '../../support/processes.ts'
-import { buildPackages } from './build.ts'
+import { buildPackages, NODE_LICENSE } from './build.ts'
 
 const SLOW = { timeout: 600_000 }
 const execute = promisify(execFile)
@@ -68,7 +68,8 @@ longDescribe('the packages', () => {
 
   test('the licenses, the manual page and the completion are included', async () => {
     const licenses = readFileSync(join(root, 'THIRD-PARTY-LICENSES'), 'utf8')
-    for (const name of ['Node.js', 'OpenSSL', 'commander', 'pino']) expect(licenses).toContain(name)
+    for (const name of ['Node.js', NODE_LICENSE, 'commander', 'pino'])
+      expect(licenses).toContain(name)
     const page = readFileSync(join(root, 'share/man/man1/raftcached.1'), 'utf8')
     expect(page).toContain('.SS raftcached takeover')
     expect(page).not.toMatch(/\bstore (serve|config|passwd)/)

@@ -3,8 +3,4 @@
  * so the optimizing compiler would use almost half of its CPU time. The programs that tests start
  * keep Node's defaults.
  */
-export const COMPILER_FLAGS: readonly string[] = [
-  '--no-turbo-inlining',
-  // Later versions do not have this flag.
-  ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=400000'] : []),
-]
+export const COMPILER_FLAGS: readonly string[] = ['--no-turbo-inlining']
