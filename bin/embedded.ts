@@ -101,11 +101,8 @@ async function start(
   const { host, port, data: directory, memoryLimit, keep, cacheMode } = options
   const client = { host, port }
   let failure: Error | undefined
-  let onKilled = (): void => {}
   /** Resolves once a failure has ended the server. Its own promises never settle after that. */
-  const killed = new Promise<void>((resolve) => {
-    onKilled = resolve
-  })
+  const { promise: killed, resolve: onKilled } = Promise.withResolvers<void>()
   const onFailure = (error: Error): void => {
     if (failure) return
     failure = error

@@ -133,11 +133,9 @@ function lowerLimits(members: readonly MemberOverview[], whole: string): Differe
 export function byVersion(
   members: readonly MemberOverview[],
 ): readonly (readonly [version: string, members: readonly MemberOverview[]])[] {
-  const groups = new Map<string, MemberOverview[]>()
-  for (const member of members) {
-    if (member.uptimeS === null) continue
-    const version = member.version === null ? 'an older version' : `version ${member.version}`
-    groups.set(version, [...(groups.get(version) ?? []), member])
-  }
+  const groups = Map.groupBy(
+    members.filter(({ uptimeS }) => uptimeS !== null),
+    ({ version }) => (version === null ? 'an older version' : `version ${version}`),
+  )
   return [...groups]
 }

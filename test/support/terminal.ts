@@ -79,5 +79,5 @@ export class Terminal {
 }
 
 function literal(text: string): RegExp {
-  return new RegExp(text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&'))
+  return new RegExp(RegExp.escape(text))
 }

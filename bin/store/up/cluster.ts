@@ -71,10 +71,7 @@ export async function up(
   if (!view) for (const line of describeLayout(options)) print(line)
   const unused = await unusedDataPorts(io.disk, options)
   if (unused.length > 0) print(`Note: ${describeUnusedData(unused)}.`)
-  let end = () => {}
-  const ended = new Promise<void>((resolve) => {
-    end = resolve
-  })
+  const { promise: ended, resolve: end } = Promise.withResolvers<void>()
   const stop = () => void supervisor.stop().then(end)
   const supervisor = new Supervisor(membersOf(options, unused, isOffered), {
     io,

@@ -238,9 +238,9 @@ describe('docs', () => {
         const [, version] = /^ETag: "(\d+)"$/m.exec(expected) ?? []
         const [, actual] = /^ETag: "(\d+)"$/m.exec(output) ?? []
         if (version !== undefined && actual !== undefined) versions.set(version, actual)
-        const parts = here(expected).trim().split('…').map(escaped)
+        const parts = here(expected).trim().split('…').map(RegExp.escape)
         expect(`$ ${command}\n${output}`).toMatch(
-          new RegExp(`^${escaped(`$ ${command}\n`)}${parts.join('.*')}$`, 's'),
+          new RegExp(`^${RegExp.escape(`$ ${command}\n`)}${parts.join('.*')}$`, 's'),
         )
       }
     } finally {
@@ -248,7 +248,3 @@ describe('docs', () => {
     }
   })
 })
-
-function escaped(text: string): string {
-  return text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
-}

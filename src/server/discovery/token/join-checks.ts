@@ -186,10 +186,7 @@ function ask(
   { io, keys, sip, peer }: Joiner,
   to: Address,
 ): { stream: Stream; answered: Promise<Answer> } {
-  let settle = (_: Answer): void => {}
-  const answered = new Promise<Answer>((resolve) => {
-    settle = resolve
-  })
+  const { promise: answered, resolve: settle } = Promise.withResolvers<Answer>()
   let line = ''
   let late = io.timers.after(CHECK_MS, () => stream.destroy())
   const handler: StreamHandler = {

@@ -78,5 +78,5 @@ function shown(text: string): string {
 
 function patternOf(answer: string): RegExp {
   const parts = unescaped(answer).split('{n}')
-  return new RegExp(`^${parts.map((part) => part.replace(/[^\w ]/g, '\\$&')).join('\\d+')}$`)
+  return new RegExp(`^${parts.map(RegExp.escape).join('\\d+')}$`)
 }
