@@ -1,6 +1,6 @@
 /** Builds the packages with little compression, from the `dist` that the tests use. */
 import { cpSync, readdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { buildOnce, buildOrReuse } from '../../support/artifacts.ts'
 import { ROOT } from '../../support/root.ts'
 import { execute } from './debian.ts'
@@ -47,11 +47,13 @@ export async function checkOutRelease(commit: string, directory: string): Promis
 
 /** Builds the .deb of an earlier commit, as COMMIT.deb. */
 export async function buildReleasedDeb(commit: string): Promise<string> {
-  const script = `(cd source; DPKG_DEB_COMPRESSOR_TYPE=none npm run package -- --node "$1")
+  const script = `(cd source; DPKG_DEB_COMPRESSOR_TYPE=none npm run package)
     mv source/packages/*.deb $0.deb; rm -r source`
   const directory = await buildOrReuse(`package-${commit}`, async (cwd) => {
     await checkOutRelease(commit, join(cwd, 'source'))
-    await execute('bash', ['-ec', script, commit, await nodeToPackage()], { cwd })
+    // The first releases can package only the Node.js that runs the build.
+    const env = { ...process.env, PATH: `${dirname(await nodeToPackage())}:${process.env.PATH}` }
+    await execute('bash', ['-ec', script, commit], { cwd, env })
   })
   return join(directory, `${commit}.deb`)
 }
