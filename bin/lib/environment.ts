@@ -69,7 +69,7 @@ export function createProgram(name: string): Command {
   program.version(VERSION, '-V, --version', 'print the version')
   program.configureOutput({
     outputError: (text, write) =>
-      write(withPriority('error', printableError(withoutCookie(withFileName(text))))),
+      write(withPriority('error', printableError(withoutCredentials(withFileName(text))))),
   })
   return program.hook('preAction', (_, command) => {
     for (const one of [program, command]) {
@@ -79,11 +79,11 @@ export function createProgram(name: string): Command {
   })
 }
 
-/** A cookie is a credential, so no error repeats it. */
-function withoutCookie(text: string): string {
+/** No error repeats a cookie, or a surplus argument, which may be a cookie, a token or a password. */
+function withoutCredentials(text: string): string {
   return text.startsWith("error: unknown option '--cookie=")
     ? 'error: --cookie takes no value: paste the cookie at the prompt, or pipe it into the command\n'
-    : text
+    : text.replace(/^(error: too many arguments.*? but got \d+): .*/s, '$1.\n')
 }
 
 /** Under a unit, an invalid variable is in a file that the operator must edit. */

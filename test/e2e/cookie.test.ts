@@ -65,6 +65,15 @@ test('a cookie on the command line is refused, and not repeated', async () => {
   ])
 })
 
+test.each([
+  ['usage', '--cookie', '9f3c07be52d1a817'],
+  ['join', '9f3c07be52d1a817', 'second\nline'],
+])('the surplus arguments of %s are not repeated', async (...args) => {
+  const { code, stderr } = await tryCli('store', args)
+  expect(code).toBe(1)
+  expect(stderr).toMatch(/^error: too many arguments [^:]* but got \d\.\nAdd --help/)
+})
+
 test('a terminal does not echo the cookie, even on a second line', async () => {
   const { sessions, command } = await startSite()
   const terminal = new Terminal([process.execPath, ...command])
