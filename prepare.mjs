@@ -8,7 +8,7 @@
 import { execSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 
-const { dependencies = {}, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
+const { dependencies = {}, devDependencies } = readJson('package.json')
 const [purpose] = process.argv.slice(2)
 
 // A global installation passes its settings on to this script, but the build's tools go into the clone.
@@ -17,6 +17,11 @@ const env = Object.fromEntries(
     return !/^npm_config_(global|location|prefix|install_links)$/i.test(name)
   }),
 )
+
+/** @param {string} path */
+function readJson(path) {
+  return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : {}
+}
 
 /** @param {string} command */
 function run(command) {
@@ -31,6 +36,16 @@ function run(command) {
 /** @param {Record<string, string>} packages */
 function areInstalled(packages) {
   return Object.keys(packages).every((name) => existsSync(`node_modules/${name}/package.json`))
+}
+
+/** After `git pull`, the lock file may name other versions than those that are installed. */
+function hasOutdatedPackages() {
+  const { packages = {} } = readJson('package-lock.json')
+  return Object.keys({ ...dependencies, ...devDependencies }).some((name) => {
+    const installed = readJson(`node_modules/${name}/package.json`).version
+    const locked = packages[`node_modules/${name}`]?.version
+    return installed !== undefined && locked !== undefined && installed !== locked
+  })
 }
 
 /** The compiler's binary is an optional dependency, so `--omit=optional` leaves it out. */
@@ -61,10 +76,11 @@ const isBuilt = areInstalled(dependencies) && existsSync('dist/bin/store.js')
 // The first `npx` in a clone runs this script silently, perhaps beside servers that use the build.
 if (isBuilt && process.env.npm_command === 'exec') process.exit(0)
 
-if (canBuild()) {
+const isOutdated = hasOutdatedPackages()
+if (!isOutdated && canBuild()) {
   console.error('raftcached: building')
   run('npm run build --silent')
-} else if (purpose !== 'start' || !isBuilt) {
+} else if (isOutdated || purpose !== 'start' || !isBuilt) {
   console.error('raftcached: installing dependencies and building')
   run('npm ci --ignore-scripts --include=dev --include=optional --no-audit --no-fund')
   run('npm run build --silent')

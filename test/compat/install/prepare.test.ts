@@ -1,7 +1,7 @@
 /** The real prepare.mjs in a tiny package whose dependencies are installed. */
 import { execFile } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { testDirectory } from '../../support/directories.ts'
@@ -36,4 +36,25 @@ test('npx builds only a clone that is not built', async () => {
   writeFileSync(join(cwd, 'dist', 'bin', 'store.js'), '')
   expect(await prepare('exec')).toBe('')
   expect(await prepare('pack')).toContain('built')
+})
+
+test.each([
+  ['1.0.0', 'run build --silent\n'],
+  ['2.0.0', expect.stringMatching(/^ci .*\nrun build --silent\n$/)],
+])('npm start beside version 1.0.0 of a package that is locked at %s', async (version, calls) => {
+  const cwd = makePackage()
+  const write = (path: string, text: string) => {
+    mkdirSync(dirname(join(cwd, path)), { recursive: true })
+    writeFileSync(join(cwd, path), text, { mode: 0o755 })
+  }
+  const packages = { 'node_modules/typescript': { version } }
+  write('package.json', JSON.stringify({ devDependencies: { typescript: '*' } }))
+  write('package-lock.json', JSON.stringify({ packages }))
+  write('node_modules/typescript/package.json', '{"version":"1.0.0"}')
+  write('dist/bin/store.js', '')
+  write('bin/npm', '#!/bin/sh\necho "$@"\n')
+  const env = { PATH: `${join(cwd, 'bin')}:${process.env.PATH}` }
+  const args = [join(ROOT, 'prepare.mjs'), 'start']
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd, env })
+  expect(stdout).toEqual(calls)
 })
