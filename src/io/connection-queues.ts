@@ -13,8 +13,8 @@ import type { DetachedStream } from './io.ts'
 /** A socket buffer of 128 KiB holds from 135 to 170 records, depending on the kernel. */
 export const QUEUE_LENGTH = 128
 /**
- * A record is the path of the client's Unix socket, or nothing, padded with zeros. It fills the reader's
- * buffer exactly, because Node.js 20 takes a shorter read from a closed socket for the end.
+ * A record is the path of the client's Unix socket, or nothing, padded with zeros. Its size is fixed,
+ * because an upgrade passes records from an earlier release to this one.
  */
 const RECORD_BYTES = 108
 const UNIX = 'unix:'
