@@ -89,7 +89,9 @@ function layOut(installation: string, root: string): void {
   for (const name of [...pages, 'docs']) move(name, `${doc}/${name}`)
   const page = 'share/man/man1/raftcached.1'
   writeFile(join(root, `usr/${page}.gz`), compressed(read(page)))
-  writeFile(join(root, doc, 'copyright'), `${read('LICENSE')}\n\n${read(LICENSES)}`)
+  // Debian's policy requires this reference, because some npm packages have that license.
+  const apache = 'On Debian, the Apache License 2.0 is in /usr/share/common-licenses/Apache-2.0.'
+  writeFile(join(root, doc, 'copyright'), `${read('LICENSE')}\n${apache}\n\n${read(LICENSES)}`)
   writeFile(join(root, doc, 'changelog.gz'), compressed(changelog()))
   const overrides = fs.readFileSync('packaging/debian/lintian-overrides')
   writeFile(join(root, 'usr/share/lintian/overrides/raftcached'), overrides)
