@@ -42,7 +42,8 @@ function areInstalled(packages) {
 function hasOutdatedPackages() {
   const { packages = {} } = readJson('package-lock.json')
   return Object.keys({ ...dependencies, ...devDependencies }).some((name) => {
-    const installed = readJson(`node_modules/${name}/package.json`).version
+    // The lock file omits the `v` that some packages put before their version.
+    const installed = readJson(`node_modules/${name}/package.json`).version?.replace(/^v/, '')
     const locked = packages[`node_modules/${name}`]?.version
     return installed !== undefined && locked !== undefined && installed !== locked
   })

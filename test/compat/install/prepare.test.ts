@@ -50,7 +50,7 @@ test.each([
   const packages = { 'node_modules/typescript': { version } }
   write('package.json', JSON.stringify({ devDependencies: { typescript: '*' } }))
   write('package-lock.json', JSON.stringify({ packages }))
-  write('node_modules/typescript/package.json', '{"version":"1.0.0"}')
+  write('node_modules/typescript/package.json', '{"version":"v1.0.0"}')
   write('dist/bin/store.js', '')
   write('bin/npm', '#!/bin/sh\necho "$@"\n')
   const env = { PATH: `${join(cwd, 'bin')}:${process.env.PATH}` }
