@@ -3,7 +3,6 @@
  * heap that shrinks only at its end, and Node.js has no call that trims it.
  */
 
-/// <reference lib="es2024.arraybuffer" />
 import { MIB } from './bytes.ts'
 
 /**
