@@ -37,6 +37,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/token/catching-up',
     'simulation/token/moves',
     'simulation/token/formation',
+    'simulation/token/departures',
     'e2e/token-cluster',
     'e2e/client-failover',
     'simulation/missing-servers',

@@ -65,6 +65,8 @@ export class Members {
   readonly #forced = new Set<ServerId>()
   /** Members that are stopping gracefully, and when that state expires. */
   readonly #stopping = new Map<ServerId, number>()
+  /** The last term in which this server was the leader, and the time of its first decision in that term. */
+  #leading = { term: -1, sinceMs: 0 }
   #decision: MembershipDecision | null = null
   #loggedWhy = ''
 
@@ -128,7 +130,10 @@ export class Members {
   remove(id: ServerId, isForced = false): string | null {
     const { config } = this.#raft
     const isMember = memberOf(config, id) !== undefined
-    if (isMember || this.#leaving.has(id)) this.#leaving.set(id, this.#nowMs + LEAVING_MS)
+    // If the previous leader has removed the server, its registration must not bring it back.
+    const isRegistered = this.#registered.some((server) => server.id === id)
+    if (isMember || isRegistered || this.#leaving.has(id))
+      this.#leaving.set(id, this.#nowMs + LEAVING_MS)
     if (isForced) this.#forced.add(id)
     else this.#forced.delete(id)
     if (!isMember) {
@@ -226,10 +231,12 @@ export class Members {
     for (const [id, untilMs] of this.#leaving) if (nowMs > untilMs) this.#leaving.delete(id)
     for (const id of this.#forced) if (!this.#leaving.has(id)) this.#forced.delete(id)
     this.#expireStopping()
+    if (this.#leading.term !== raft.term) this.#leading = { term: raft.term, sinceMs: nowMs }
     const { rules, losses, stopped } = this.#options
     const byRules = nextConfig({
       config: raft.config,
       self: raft.id,
+      leadingMs: nowMs - this.#leading.sinceMs,
       registered: this.#registeredNow(),
       health: (id) => this.#healthOf(id),
       leaving: new Set(this.#leaving.keys()),

@@ -13,7 +13,8 @@
  * 5. Promote a caught-up learner, up to the target count, if the larger set has a live quorum. Wait
  *    while one of three or five voters is down: the larger quorum would depend on the new voter.
  * 6. Demote voters beyond the target count.
- * 7. Add a live registered server as a learner, if it supports the members' protocol version.
+ * 7. Add a live server that has registered under this leader as a learner, if it supports the
+ *    members' protocol version.
  *
  * A token cluster avoids two voters, which are less available than one. Its second member stays a
  * learner until a third is ready, and a requested removal may go back to one voter. A cluster that is
@@ -68,6 +69,8 @@ export interface Situation {
   readonly config: Config
   /** The leader's ID. */
   readonly self: ServerId
+  /** How long this server has been the leader. */
+  readonly leadingMs: number
   /** Servers registered with load balancers. */
   readonly registered: readonly Registration[]
   readonly health: (id: ServerId) => Health
@@ -344,9 +347,12 @@ class Membership {
   }
 
   #join(): MembershipDecision | null {
-    const { leaving } = this.#situation
+    const { leaving, leadingMs } = this.#situation
     if (this.#config.members.length >= MEMBERS_MAX) return null
-    const nonMembers = this.#nonMembers.filter(({ id }) => !leaving.has(id))
+    // An older registration may be that of a server that the previous leader has removed since.
+    const nonMembers = this.#nonMembers.filter(
+      ({ id, silentMs }) => !leaving.has(id) && silentMs <= leadingMs,
+    )
     const needed = configProtocol(this.#config)
     const joiner = nonMembers.find((server) => protocolOf(server) >= needed)
     if (!joiner) return null

@@ -493,6 +493,16 @@ describe('an address is new where any part of it is', () => {
   })
 })
 
+test.each([
+  [199, 1],
+  [200, 2],
+])('after leading for %i ms, a registration of 200 ms ago gives %i members', (leadingMs, count) => {
+  const situation = situationOf({ config: 'a floor 2' })
+  const registered = [{ ...addressOf('b'), silentMs: 200 }]
+  const { change } = nextConfig({ ...situation, leadingMs, registered })
+  expect((change ?? situation.config).members).toHaveLength(count)
+})
+
 test('a member stores its address and no other field of a report', () => {
   const report = { ...addressOf('b'), silentMs: 0, term: 7, role: 'follower', voter: true }
   const { change } = nextConfig({
@@ -723,6 +733,7 @@ function situationOf(row: Partial<Row>): Situation {
   return {
     config,
     self: 'a',
+    leadingMs: 60_000,
     registered,
     health,
     leaving,

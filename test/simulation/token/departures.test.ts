@@ -1,0 +1,52 @@
+/** A machine that has left a token cluster stays out of it, although the leader changes. */
+import { expect, test } from 'vitest'
+import { SETTINGS } from '../harness/clusters/small-cluster.ts'
+import type { Machine } from '../harness/clusters/token-machine.ts'
+import { ScriptedSite } from './scripted-site.ts'
+
+async function threeMachines() {
+  const site = new ScriptedSite()
+  site.settings = { ...SETTINGS, timing: 'shipped' }
+  await site.grow(3)
+  return site
+}
+
+/** Unlike `ScriptedSite.leave`, this function stops asking once the machine is out. */
+async function leave(site: ScriptedSite, machine: Machine) {
+  const isOut = () => site.leader?.replica?.admin.remove(machine.id).isOut
+  for (let tries = 0; !isOut(); tries++) {
+    expect(tries).toBeLessThan(100)
+    await site.cluster.pass(100)
+  }
+  await site.cluster.pass(20)
+  machine.retire()
+}
+
+function memberIds(site: ScriptedSite) {
+  return site.leader?.replica?.raft.config.members.map(({ id }) => id)
+}
+
+// Each second, a server without a leader announces its address. Slow syncs lengthen that state.
+test('a new leader does not add a machine that announced itself just before it left', async () => {
+  for (let offsetMs = 0; offsetMs < 1_000; offsetMs += 50) {
+    const site = await threeMachines()
+    await site.cluster.pass(offsetMs)
+    for (const { host } of site.machines) host.syncDelayMs = [60, 60]
+    await leave(site, site.leader as Machine)
+    await site.cluster.pass(300)
+    await leave(site, site.leader as Machine)
+    await site.cluster.pass(500)
+    expect(memberIds(site), `after ${offsetMs} ms`).toHaveLength(1)
+  }
+})
+
+test('a leader does not add a machine that it has told to stop after an earlier removal', async () => {
+  const site = await threeMachines()
+  const before = memberIds(site)
+  const { admin, members } = site.leader?.replica ?? expect.unreachable()
+  const address = { cip: 'm4', cport: 11211, sip: 'm4', sport: 11311 }
+  members.setRegistered([{ id: 'removed', ...address, protocol: 18, silentMs: 0 }])
+  expect(admin.remove('removed').isOut).toBe(true)
+  await site.cluster.pass(500)
+  expect(memberIds(site)).toEqual(before)
+})
