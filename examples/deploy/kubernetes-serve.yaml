@@ -62,7 +62,7 @@ spec:
             tcpSocket:
               port: memcache
             periodSeconds: 1
-          # 1.6 times -m, plus 130 MiB, plus 170 MiB for a command such as backup.
+          # 1.6 times -m, plus 300 MiB for the process and for a command such as backup.
           resources:
             limits:
               memory: 710Mi

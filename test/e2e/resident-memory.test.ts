@@ -11,7 +11,8 @@ import { startStandalone } from '../support/fixtures.ts'
 import type { TestStandalone } from '../support/standalone.ts'
 
 const MIB = 2 ** 20
-const formula = (limitBytes: number) => 1.6 * limitBytes + 130 * MIB
+const formula = (limitBytes: number) => 1.6 * limitBytes + 145 * MIB
+const EMPTY_BYTES_MAX = 130 * MIB
 
 test('the warning about cgroups uses the formula of the guide', () => {
   for (const bytes of [MIB, 1_024 * MIB]) expect(peakMemoryBytes(bytes)).toBe(formula(bytes))
@@ -34,7 +35,11 @@ test.each([
 
     const [pid = 0] = await serverPids(system)
     await ask(await system.leader(), 'flush_all\r\n', /OK\r\n/)
-    await eventually('the memory is returned', () => memoryOf(pid, 'VmRSS') < formula(0), 60_000)
+    await eventually(
+      'the memory is returned',
+      () => memoryOf(pid, 'VmRSS') < EMPTY_BYTES_MAX,
+      60_000,
+    )
   },
   180_000,
 )

@@ -73,7 +73,7 @@ spec:
         failureThreshold: 3
       {{- $limits := dict "memory" (printf "%dMi" (add (div (mul $memory 16) 10) 300)) }}
       {{- $requests := merge (dict "cpu" ((.Values.scheduling).cpu | default "250m")) $limits }}
-      # 1.6 times the memory for items, plus 130 MiB, plus 170 MiB for a command such as backup.
+      # 1.6 times the memory for items, plus 300 MiB for the process and for a command such as backup.
       resources: {{- include "raftcached.resources" (list (dict "requests" $requests "limits" $limits) .Values.resources) | trim | nindent 8 }}
       volumeMounts:
         - { name: data, mountPath: /data }
