@@ -130,10 +130,8 @@ export class Members {
   remove(id: ServerId, isForced = false): string | null {
     const { config } = this.#raft
     const isMember = memberOf(config, id) !== undefined
-    // If the previous leader has removed the server, its registration must not bring it back.
-    const isRegistered = this.#registered.some((server) => server.id === id)
-    if (isMember || isRegistered || this.#leaving.has(id))
-      this.#leaving.set(id, this.#nowMs + LEAVING_MS)
+    // Even if the previous leader has removed the server, a last registration may follow.
+    this.#leaving.set(id, this.#nowMs + LEAVING_MS)
     if (isForced) this.#forced.add(id)
     else this.#forced.delete(id)
     if (!isMember) {

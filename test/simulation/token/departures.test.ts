@@ -45,8 +45,8 @@ test('a leader does not add a machine that it has told to stop after an earlier 
   const before = memberIds(site)
   const { admin, members } = site.leader?.replica ?? expect.unreachable()
   const address = { cip: 'm4', cport: 11211, sip: 'm4', sport: 11311 }
-  members.setRegistered([{ id: 'removed', ...address, protocol: 18, silentMs: 0 }])
   expect(admin.remove('removed').isOut).toBe(true)
+  members.setRegistered([{ id: 'removed', ...address, protocol: 18, silentMs: 0 }])
   await site.cluster.pass(500)
   expect(memberIds(site)).toEqual(before)
 })
