@@ -14,7 +14,7 @@ x-member: &member
     RAFTCACHED_CLUSTER_KEY: /cluster/key
   depends_on:
     key: { condition: service_completed_successfully }
-  mem_limit: 600m
+  mem_limit: 640m
   restart: unless-stopped
   # A server writes a snapshot on shutdown.
   stop_grace_period: 1m

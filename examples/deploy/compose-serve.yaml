@@ -8,7 +8,7 @@ services:
     # Keep the prefix of your framework's sessions; this one is that of Rails.
     command: ['memcached', '-m', '256', '--keep', '_session_id:', '--cache-mode', '--when-full', 'evict']
     volumes: ['memcached:/data']
-    mem_limit: 600m
+    mem_limit: 640m
     restart: unless-stopped
     # The server writes a snapshot on shutdown.
     stop_grace_period: 1m
