@@ -7,7 +7,8 @@ import { clientMemoryFor } from './client-memory.ts'
  * with 50 clients, pipelines, and values of up to 1 MiB. `MemoryUse` has the parts.
  *
  * At a limit of 64 MiB, two loads come within a few MiB of it: continuous writes of 100 kB to a
- * cluster, and deep pipelines of large writes.
+ * cluster, and deep pipelines of large writes. A leader can exceed it by 20 MiB if such pipelines
+ * change to tiny values.
  */
 export const PEAK_FACTOR = 1.6
 
