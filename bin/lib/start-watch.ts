@@ -53,14 +53,18 @@ export class StartWatch {
   /** @param whyWaiting Returns null while the start makes progress, as when it loads data. */
   async watch(whyWaiting: () => string | null): Promise<void> {
     let waitedMs = EARLIER_MS + (this.hasPredecessor ? 0 : uptimeMs())
+    let resumedMs = Number.NEGATIVE_INFINITY
     while (!this.#isOver) {
       const beforeMs = uptimeMs()
       await sleep(io.timers, POLL_MS)
       if (this.#isOver) return
-      // If this process was frozen, its timers run before it learns that the disk has finished.
-      if (uptimeMs() - beforeMs > STALL_MS / 2) continue
+      // The disk could not finish a change while this process was frozen.
+      if (uptimeMs() - beforeMs > STALL_MS / 2) {
+        resumedMs = uptimeMs()
+        continue
+      }
       const why = whyWaiting()
-      const stalledMs = this.#stall.durationMs
+      const stalledMs = Math.min(this.#stall.durationMs, uptimeMs() - resumedMs)
       if (why !== null) {
         waitedMs += uptimeMs() - beforeMs
         if (waitedMs >= this.timeoutMs) await this.#refuse(why)

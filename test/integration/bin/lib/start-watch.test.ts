@@ -33,6 +33,34 @@ test('a stalled change on the disk refuses the clients, but a slow read does not
   await vi.waitFor(() => expect(refuse).toHaveBeenCalledWith(expect.stringContaining('stalled')))
 })
 
+test('the time in which the process was frozen does not count toward a stall', async () => {
+  vi.spyOn(io.disk, 'syncDirectory').mockReturnValueOnce(new Promise<never>(() => {}))
+  let nowMs = 0
+  const now = vi.spyOn(io.clock, 'monotonicMs').mockImplementation(() => nowMs)
+  const uptime = vi.spyOn(process, 'uptime').mockImplementation(() => nowMs / 1_000)
+  const watch = new StartWatch({ addresses: [], path: undefined })
+  const refuse = vi.spyOn(watch.sockets, 'refuse')
+  onTestFinished(() => {
+    watch.started()
+    now.mockRestore()
+    uptime.mockRestore()
+  })
+  const whyWaiting = vi.fn(() => null)
+  const pass = async (ms: number) => {
+    nowMs += ms
+    whyWaiting.mockClear()
+    await vi.waitFor(() => expect(whyWaiting).toHaveBeenCalled(), { timeout: 10_000, interval: 10 })
+  }
+  void watch.watch(whyWaiting)
+  void watch.io.disk.syncDirectory('data')
+
+  await pass(60_000)
+  expect(refuse).not.toHaveBeenCalled()
+
+  for (let passedMs = 0; passedMs < watch.timeoutMs; passedMs += 900) await pass(900)
+  expect(refuse).toHaveBeenCalledWith(expect.stringContaining('stalled'))
+})
+
 test.each([false, true])(
   'a slow beginning counts as a wait, unless the previous process has served (%s)',
   async (hasPredecessor) => {
