@@ -71,6 +71,13 @@ function isRightUntil(message: string, got: string, replies: string): boolean {
   return at >= 0 && replies.startsWith(got.slice(0, at) + acknowledgement)
 }
 
+/** Whether the replies are right up to a read that a stopping server refuses. */
+function isRightUntilUnread(got: string, replies: string): boolean {
+  const at = got.search(/(SERVER_ERROR |503\{"error":"notRead","message":")this server is stopping/)
+  const hit = got.startsWith('SERVER_ERROR', at) ? 'VALUE ' : '200'
+  return at >= 0 && replies.startsWith(got.slice(0, at) + hit)
+}
+
 function hasInstalledSnapshot({ log }: TestCluster, cport: number, sinceMs: number): boolean {
   const line = new RegExp(`"time":"([^"]+)","name":"srv-${cport}".*installed a snapshot`, 'g')
   return [...log.matchAll(line)].some(([, time = '']) => Date.parse(time) >= sinceMs)
@@ -126,8 +133,9 @@ longTest.each(['--tls-optional', '--tls-ca'])(
             unconfirmed.push({ cport: place.server.cport, startMs })
             continue
           }
-          // A server that stops waits 1 s for its clients, and then refuses the writes that are still open.
+          // A server that stops waits 1 s for its clients, and then refuses the requests that are still open.
           if (startMs < place.downUntilMs && isRightUntil(STOPPING, got, replies)) continue
+          if (startMs < place.downUntilMs && isRightUntilUnread(got, replies)) continue
           // A snapshot or a migration can pass a pipelined read. The replies before it must be right.
           const skippedAt = got.indexOf(`SERVER_ERROR ${WHY_SKIPPED}`)
           if (skippedAt > 0 && replies.startsWith(`${got.slice(0, skippedAt)}VALUE `)) continue
