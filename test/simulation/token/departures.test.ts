@@ -13,7 +13,7 @@ async function threeMachines() {
 
 /** Unlike `ScriptedSite.leave`, this function stops asking once the machine is out. */
 async function leave(site: ScriptedSite, machine: Machine) {
-  const isOut = () => site.leader?.replica?.admin.remove(machine.id).isOut
+  const isOut = () => site.leader?.replica?.admin.remove(machine.id ?? '').isOut
   for (let tries = 0; !isOut(); tries++) {
     expect(tries).toBeLessThan(100)
     await site.cluster.pass(100)
