@@ -18,12 +18,15 @@ const BUILT: Plugin = {
   name: 'built',
   enforce: 'pre',
   resolveId(source, importer) {
-    if (!process.env.BUILT || !importer || !source.startsWith('.')) return null
+    if (!importer || !source.startsWith('.')) return null
     const [, name] =
       /^(src\/(?!page\/).*)\.ts$/.exec(relative(ROOT, join(dirname(importer), source))) ?? []
     return name === undefined ? null : join(ROOT, 'dist', `${name}.js`)
   },
 }
+
+/** The key of vitest's module cache includes the names of the plugins, but not the environment. */
+const PLUGINS = process.env.BUILT ? [BUILT] : []
 
 /** Clusters are waited for half the time: three files at once keep two cores busy. */
 const WORKERS = Number(process.env.WORKERS ?? 3)
@@ -66,7 +69,7 @@ export default defineConfig({
     sequence: { sequencer: SlowFirstSequencer },
     projects: [
       {
-        plugins: [BUILT],
+        plugins: PLUGINS,
         test: {
           ...SETTINGS,
           name: 'together',
@@ -78,7 +81,7 @@ export default defineConfig({
         },
       },
       {
-        plugins: [BUILT],
+        plugins: PLUGINS,
         test: {
           ...SETTINGS,
           name: 'alone',
