@@ -36,6 +36,7 @@ const CAUGHT_UP = { entries: 1_000, bytes: DEFAULT_CATCH_UP.nearBytes } as const
 const LEAVING_MS = 2_500
 /** With load balancers, a member counts as stopping for this long after its last `stopping` message. */
 const STOPPING_MS = 1_000
+const NOT_COMMITTED = 'the change is not committed yet'
 
 export interface MembersOptions {
   readonly raft: Raft<LogEntry>
@@ -137,11 +138,13 @@ export class Members {
     if (!isMember) {
       const isLost = config.lost?.some((server) => server.id === id) === true
       if (isLost) this.#raft.proposeConfig(withoutLoss(config, id))
-      return !isLost && this.isOut(id) ? null : 'the change is not committed yet'
+      return !isLost && this.isOut(id) ? null : NOT_COMMITTED
     }
     this.change()
     const note = this.#decision?.notes.get(id)
-    return note ? forDisplay(note).text : (this.#decision?.why ?? '')
+    // The other conditions describe the member, but do not delay its removal.
+    if (note?.code === 'removalBlocked') return forDisplay(note).text
+    return this.#decision?.transferLeadership ? this.#decision.why : NOT_COMMITTED
   }
 
   isLeaving(id: ServerId): boolean {

@@ -50,3 +50,11 @@ test('a leader does not add a machine that it has told to stop after an earlier 
   await site.cluster.pass(500)
   expect(memberIds(site)).toEqual(before)
 })
+
+test('the removal of a standby names the commit as the reason for the wait', async () => {
+  const site = new ScriptedSite()
+  await site.grow(2)
+  const { admin, raft } = site.leader?.replica ?? expect.unreachable()
+  const standby = raft.config.members.find(({ voter }) => !voter) ?? expect.unreachable()
+  expect(admin.remove(standby.id)).toEqual({ isOut: false, why: 'the change is not committed yet' })
+})
