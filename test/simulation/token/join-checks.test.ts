@@ -6,13 +6,29 @@ import { checkJoin } from '../../../src/server/discovery/token/join-checks.ts'
 import { Host } from '../harness/environment/host.ts'
 import { ScriptedSite } from './scripted-site.ts'
 
+async function outcomeOfJoin({ cluster, machines }: ScriptedSite, io: Io): Promise<string> {
+  const checked = checkJoin({
+    io,
+    token: { cluster: machines[0]?.group ?? '', members: machines.map(({ address }) => address) },
+    keys: new ClusterKeys(['key 1']),
+    peer: { host: 'joiner', port: 6001 },
+    sip: 'joiner',
+    memoryBytes: Number.POSITIVE_INFINITY,
+    memorySource: '',
+    users: undefined,
+    attemptCount: 3,
+  }).then(() => 'admitted', String)
+  await cluster.pass(10_000)
+  return checked
+}
+
 test.each([
   [3_000, /^admitted$/],
   [60_000, /UDP from this machine to \S+ is blocked/],
 ])('a join that gets no datagram for %d ms ends with %s', async (silentMs, outcome) => {
   const site = new ScriptedSite()
   await site.start(1)
-  const { cluster, machines } = site
+  const { cluster } = site
   await cluster.pass(3_000)
   const io = new Host(cluster.world, cluster.network, 'joiner').boot()
   const endMs = io.clock.monotonicMs() + silentMs
@@ -27,17 +43,16 @@ test.each([
         ...rest,
       ),
   }
-  const checked = checkJoin({
-    io: { ...io, network },
-    token: { cluster: machines[0]?.group ?? '', members: machines.map(({ address }) => address) },
-    keys: new ClusterKeys(['key 1']),
-    peer: { host: 'joiner', port: 6001 },
-    sip: 'joiner',
-    memoryBytes: Number.POSITIVE_INFINITY,
-    memorySource: '',
-    users: undefined,
-    attemptCount: 3,
-  }).then(() => 'admitted', String)
-  await cluster.pass(10_000)
-  expect(await checked).toMatch(outcome)
+  expect(await outcomeOfJoin(site, { ...io, network })).toMatch(outcome)
+})
+
+test('a join does not blame only the firewall for a member that has just stopped', async () => {
+  const site = new ScriptedSite()
+  await site.start(3)
+  const { cluster, machines, leader } = site
+  await cluster.pass(3_000)
+  const io = new Host(cluster.world, cluster.network, 'joiner').boot()
+  const follower = machines.findLast((machine) => machine !== leader)
+  follower?.losePower({ contents: 'lose', names: 'lose' }, 20_000)
+  expect(await outcomeOfJoin(site, io)).toMatch(/try again if that member is restarting/)
 })

@@ -278,7 +278,7 @@ function judge(joiner: Joiner, answers: ReadonlyMap<string, Answer>): MemberFact
   )
   if (unreached && answers.has(addressText(peerAddressOf(unreached)))) {
     throw new Error(
-      `the member at ${addressText(peerAddressOf(unreached))} runs, but does not answer this machine: allow TCP and UDP on that port`,
+      `the member at ${addressText(peerAddressOf(unreached))} has just answered the leader, but does not answer this machine: try again if that member is restarting, or allow TCP and UDP on that port`,
     )
   }
   if (leader.protocol > protocol)
