@@ -58,7 +58,7 @@ export class StartWatch {
       const beforeMs = uptimeMs()
       await sleep(io.timers, POLL_MS)
       if (this.#isOver) return
-      // The disk could not finish a change while this process was frozen.
+      // A change cannot advance while this process is frozen, so that time is no stall.
       if (uptimeMs() - beforeMs > STALL_MS / 2) {
         resumedMs = uptimeMs()
         continue
