@@ -173,6 +173,7 @@ export const ALONE_IF_LONG: readonly string[] = [
  * files like `ALONE`. Add a file only if its failure is due to a lack of CPU time.
  */
 export const NEEDS_BOTH_CORES: readonly string[] = [
+  'test/compat/applications/applications.test.ts',
   'test/compat/outages/outages.test.ts',
   'test/e2e/http/store-node.test.ts',
   'test/e2e/resharding.test.ts',
