@@ -2,7 +2,7 @@
  * `raftcached remove`: asks the shard's leader to remove a server, and retries until the timeout.
  */
 import type { Command } from 'commander'
-import { changeShardOf } from '../../src/admin/ask-leader.ts'
+import { requestRemoval } from '../../src/admin/ask-leader.ts'
 import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import {
@@ -46,7 +46,7 @@ async function removeServer(cluster: ClusterAccess, id: string, timeoutMs: numbe
   if (why) throw new Error(why)
   const isListed = members.some((member) => member.id === id)
   const formerShard = isListed ? undefined : await shardThatLost(cluster, id)
-  await changeShardOf(cluster, id, `remove-server ${id}`, timeoutMs, printProgress, formerShard)
+  await requestRemoval(cluster, id, timeoutMs, printProgress, formerShard)
   process.stdout.write(`server ${id} is out of the cluster\n`)
   if (hasToken)
     process.stdout.write(`${describeTolerance(await awaitSettled(cluster, null, printProgress))}\n`)

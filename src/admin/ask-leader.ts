@@ -100,6 +100,22 @@ export async function changeShardOf(
   await waitUntil(cluster, ask, timeoutMs, say)
 }
 
+/** The leader remembers the request for a few seconds, so a failure does not rule out the removal. */
+export async function requestRemoval(
+  cluster: ClusterAccess,
+  server: string,
+  timeoutMs: number,
+  say: (line: string) => void,
+  formerShard = 0,
+): Promise<void> {
+  const request = `remove-server ${server}`
+  await changeShardOf(cluster, server, request, timeoutMs, say, formerShard).catch((error) => {
+    throw new Error(
+      `${reasonOf(error)}; the removal may still take effect within a few seconds: check raftcached status`,
+    )
+  })
+}
+
 /**
  * Polls until `ask` resolves with null instead of a reason to wait.
  * @param say Receives progress messages.

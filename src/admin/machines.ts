@@ -10,7 +10,7 @@ import { isStarting } from '../protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../protocol/cluster/token.ts'
 import { counted } from '../protocol/words.ts'
-import { changeShardOf, waitUntil } from './ask-leader.ts'
+import { requestRemoval, waitUntil } from './ask-leader.ts'
 import { type ClusterAccess, ioForMembers } from './cluster.ts'
 import { fetchStatus } from './fetch-status.ts'
 import { observationFrom } from './observation.ts'
@@ -221,6 +221,6 @@ export async function removeMember(
   id: string,
   say: (line: string) => void,
 ): Promise<ClusterStatus> {
-  await changeShardOf(cluster, id, `remove-server ${id}`, LEAVE_MS, say)
+  await requestRemoval(cluster, id, LEAVE_MS, say)
   return awaitSettled(cluster, null, say)
 }

@@ -165,7 +165,9 @@ describe('the command-line tools', () => {
     await expectRefusals(remove)
     // It gets through, and hears that three voters are the floor.
     await expect(remove('--auth-file', authFile)).rejects.toMatchObject({
-      stderr: expect.stringContaining('cannot be removed yet: removing it would leave 2 voters'),
+      stderr: expect.stringMatching(
+        /cannot be removed yet: removing it would leave 2 voters.*may still take effect/,
+      ),
     })
   }, 30_000)
 })

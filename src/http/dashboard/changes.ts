@@ -3,7 +3,7 @@
  * leaders with the caller's own login, so they grant no more than the `raftcached` command does.
  */
 
-import { changeShardOf, RefusedError, waitUntil } from '../../admin/ask-leader.ts'
+import { RefusedError, requestRemoval, waitUntil } from '../../admin/ask-leader.ts'
 import type { ClusterAccess } from '../../admin/cluster.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { observe } from '../../admin/observe.ts'
@@ -128,13 +128,7 @@ async function make(
     case 'hand-over':
       return transferLeadership(cluster, change.server, TIMEOUT_MS, quiet)
     case 'remove':
-      await changeShardOf(
-        cluster,
-        change.server,
-        `remove-server ${change.server}`,
-        TIMEOUT_MS,
-        quiet,
-      )
+      await requestRemoval(cluster, change.server, TIMEOUT_MS, quiet)
       return `server ${change.server} is out of the cluster`
     case 'stop-move':
       await waitUntil(cluster, new PlanRequest(cluster, 'stop').ask, TIMEOUT_MS, quiet)
