@@ -41,7 +41,10 @@ export function register(program: Command): void {
       'where the other machines reach this one (default: its private address, port 6001)',
       parsePeerAddress,
     )
-    .option('--cluster <path>', 'without systemd: also write the token to this file')
+    .option(
+      '--cluster <path>',
+      "without systemd: the server's token file, which the first run creates",
+    )
     .option(
       '--server <host:port>',
       'with --cluster: the server (default: 127.0.0.1:11211)',

@@ -264,7 +264,7 @@ function judge(joiner: Joiner, answers: ReadonlyMap<string, Answer>): MemberFact
   }
   if (ours.length === 0)
     throw new Error(
-      `no member answers at ${asked}: check that its server runs, and allow TCP and UDP on that port`,
+      `no member answers at ${asked}: check that its server runs, and allow TCP and UDP on that port; if that server has left, run raftcached invite on a member for a current token`,
     )
   const leader = ours.find((facts) => facts.leader === facts.server)
   const fellow = ours.find(({ cluster }) => cluster === joiner.returnsTo)
