@@ -1,5 +1,5 @@
 /**
- * Peer protocol versions. The releases speak 6, and 10 to 17.
+ * Peer protocol versions. The releases speak 6, and 10 to 18.
  *
  * To allow rolling upgrades, a server announces its version in its hello and sends only messages
  * that the peer's version supports. Once all members speak a later version, the configuration

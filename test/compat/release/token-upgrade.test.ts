@@ -89,6 +89,7 @@ test.each([
   ['4312e6b', 14],
   ['fa9f6ed', 16],
   ['9317801', 17],
+  ['40a1296', 18],
 ])(
   'a token cluster of release %s upgrades under load, and refuses and loses nothing',
   async (release, protocol) => {

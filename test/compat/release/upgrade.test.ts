@@ -75,6 +75,7 @@ const UPGRADES: [commit: string, shards: number, how: string][] = [
   ['ceb7893', 1, 'without'],
   ['fa9f6ed', 1, 'without'],
   ['9317801', 1, 'without'],
+  ['40a1296', 1, 'without'],
 ]
 /** The same releases in their other layout. */
 const LONG_UPGRADES: typeof UPGRADES = [
@@ -87,6 +88,7 @@ const LONG_UPGRADES: typeof UPGRADES = [
   ['ceb7893', 2, 'without'],
   ['fa9f6ed', 2, 'without'],
   ['9317801', 2, 'without'],
+  ['40a1296', 2, 'without'],
 ]
 if (HAS_LONG_TESTS) UPGRADES.push(...sampleOf(LONG_UPGRADES))
 
