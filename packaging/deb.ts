@@ -45,6 +45,8 @@ export function buildDeb(
       0,
     ),
     Depends: depends.join(', '),
+    // A takeover holds memcached's clients with it.
+    Recommends: 'nftables',
     Section: 'database',
     Priority: 'optional',
     Description: DESCRIPTION,

@@ -93,6 +93,8 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'integration/start-watch',
     'compat/package/join',
     'compat/package/restart',
+    'compat/package/switch',
+    'e2e/readiness',
     'integration/server/memcached/handover',
     'integration/server/snapshots/preload',
     'integration/io/connection-queues',
@@ -104,6 +106,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/procedures/host-contract',
     'simulation/procedures/sweep',
     'simulation/procedures/rules',
+    'e2e/write-pause',
   ],
   simulator: ['simulation/planted-bugs', 'simulation/summary', 'simulation/plans'],
 }

@@ -73,7 +73,6 @@ export interface UserIds {
 }
 
 export interface FileAccess extends UserIds {
-  /** The permission bits. */
   /** The permissions, and the set-group-ID bit. */
   readonly mode: number
 }
@@ -120,4 +119,28 @@ export interface HostNetwork {
   assertFree(addresses: readonly Address[]): Promise<void>
 }
 
-export interface ServiceHost extends HostUnits, HostFiles, HostProcesses, HostNetwork {}
+export interface PortHold {
+  /** The addresses of the server. */
+  readonly listeners: readonly Address[]
+  /** The local ends of the connections that go on. */
+  readonly exempt: readonly Address[]
+  readonly forMs: number
+}
+
+export interface HostFirewall {
+  canHoldPorts(listeners: readonly Address[]): Promise<boolean>
+  /**
+   * Makes the clients of a server wait. No reply that the server sends meanwhile ever arrives. The hold
+   * replaces an earlier hold without a gap, and ends by itself, no sooner than `forMs` after this call.
+   */
+  holdPorts(hold: PortHold): Promise<void>
+  /** It is no error if nothing is held. */
+  releasePorts(): Promise<void>
+}
+
+export interface ServiceHost
+  extends HostUnits,
+    HostFiles,
+    HostProcesses,
+    HostNetwork,
+    HostFirewall {}

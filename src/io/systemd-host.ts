@@ -1,5 +1,6 @@
 /** The real `ServiceHost`: this machine and its systemd. */
 import { totalmem } from 'node:os'
+import { FIREWALL } from './firewall.ts'
 import { createHostFiles } from './host-files.ts'
 import type { Io } from './io.ts'
 import { createHostNetwork } from './own-addresses.ts'
@@ -17,6 +18,7 @@ const START_FLAGS = { queued: '--no-block', alone: '--job-mode=ignore-dependenci
 export function createSystemdHost(io: Io): ServiceHost {
   return {
     ...SYSTEMD,
+    ...FIREWALL,
     ...createHostFiles(io.disk),
     ...createHostNetwork(io),
     memoryBytes: totalmem(),

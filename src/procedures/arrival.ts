@@ -23,6 +23,7 @@ import { selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
 import { scanSessions } from '../transfer/memcached/session-scan.ts'
 import { describeKeys } from '../transfer/memcached/user-groups.ts'
 import { markDataAside } from './data.ts'
+import { holdOfMemcached } from './holds/memcached.ts'
 import { accessByToken, prepareMembership } from './membership.ts'
 import { assertReplaceable, examineMemcached } from './memcached.ts'
 import {
@@ -84,7 +85,6 @@ export async function arriveEmpty(
   await enter(run, options, mayResume && !(data.isCopy && admitted.refusesCopies) ? null : data)
 }
 
-/** As in a takeover, the writes of the last moments can be lost. */
 export async function arriveFromMemcached(
   run: ProcedureRun,
   { data }: HostState,
@@ -92,7 +92,8 @@ export async function arriveFromMemcached(
 ): Promise<SwitchTimes> {
   const { host } = run
   await assertReplaceable(host)
-  const { peer, listeners } = await examineMemcached(run, await readConfig(host, 'strict'))
+  const memcached = await examineMemcached(run, await readConfig(host, 'strict'))
+  const { peer, listeners } = memcached
   await adviseOnSoftware(run, admitted, peer)
   await beginProcedure(run, { procedure: 'join', origin: 'memcached' })
   const transfer = (await mayCopy(run, admitted, false))
@@ -101,7 +102,9 @@ export async function arriveFromMemcached(
   await adoptListeners(host, listeners)
   const options = await prepareMembership(host, admitted.token, admitted.given)
   await enter(run, options, data)
-  const times = await switchToRaftcached(run, transfer)
+  const times = await switchToRaftcached(run, transfer, {
+    hold: await holdOfMemcached(run, memcached),
+  })
   if (transfer) reportCopy(run, transfer)
   return times
 }
@@ -131,7 +134,7 @@ export async function arriveFromServer(
     if (!transfer) return
     await closePort(host)
     Object.assign(access, run.accessAt(STAGED_SOCKET))
-    await transfer.finish()
+    await transfer.pass('all')
     source.close()
     reportCopy(run, transfer)
   }

@@ -8,6 +8,7 @@ import {
   SET_ASIDE_PREFIX,
 } from '../server/log/directory-marks.ts'
 import { readJournal, updateJournal } from './journal.ts'
+import { recordLoss } from './last-pass.ts'
 import { DATA_DIRECTORY, WORLD_READABLE } from './names.ts'
 import type { ProcedureRun } from './run.ts'
 import type { DataState } from './state.ts'
@@ -35,7 +36,7 @@ export async function discardData(host: ServiceHost, say: (line: string) => void
   const aside = `${DATA_DIRECTORY}/${await unusedName(host, INTERRUPTED_PREFIX)}`
   await host.makeDirectory(aside, 0o700)
   for (const name of names) await host.rename(`${DATA_DIRECTORY}/${name}`, `${aside}/${name}`)
-  await updateJournal(host, { lossFromMs: undefined })
+  await recordLoss(host, {})
   say(`The outdated data of the interrupted takeover is in ${aside}, and can be deleted.`)
 }
 

@@ -11,6 +11,7 @@ import type { Admitted } from './arrival.ts'
 import { arriveEmpty, arriveFromMemcached, arriveFromServer } from './arrival.ts'
 import { renewKey } from './key-renewal.ts'
 import { accessByToken, describeServerLists, saveToken } from './membership.ts'
+import { withFateOfMemcached } from './memcached.ts'
 import { COPIED_FROM_FILE, ENVIRONMENT_FILE, JOIN_DIRECTORY, SERVICE } from './names.ts'
 import { runProcedure } from './procedure.ts'
 import { beginProcedure, finishProcedure, startBoundUnits } from './progress.ts'
@@ -104,10 +105,10 @@ export function joinCluster(run: ProcedureRun, request: JoinRequest): Promise<vo
       },
       finish: () => finishProcedure(run),
     },
-    describeFailure(why, state) {
+    async describeFailure(why, state) {
       const { origin, variables } = state.journal ?? {}
-      if (origin === 'memcached')
-        return `${why}; memcached is ${hasLeftMemcached(state) ? 'back in service' : 'unchanged'}`
+      if (origin === 'memcached' && !hasLeftMemcached(state)) return withFateOfMemcached(run, why)
+      if (origin === 'memcached') return `${why}; memcached is back in service`
       if (origin === 'member' && variables) return `${why}; the server keeps its earlier address`
       return origin === 'standalone' ? `${why}; the server goes on alone, with its items` : why
     },

@@ -27,7 +27,7 @@ const PROCEDURES = {
   takeover: { noun: 'a takeover', command: 'raftcached takeover' },
   undo: { noun: 'an undo', command: 'raftcached takeover --undo' },
   invite: { noun: 'an invite', command: 'raftcached invite' },
-  join: { noun: 'a join', command: 'raftcached join TOKEN' },
+  join: { noun: 'a join', command: 'raftcached join' },
   leave: { noun: 'a leave', command: 'raftcached leave' },
 } as const
 export type ProcedureName = keyof typeof PROCEDURES
@@ -40,8 +40,11 @@ const JOURNAL = {
   boundUnits: optional(listOf(isText, Number.POSITIVE_INFINITY)),
   /** What serve.env had before, for each changed variable; null if it had no such line. */
   variables: optional(recordOf(orNull(isText))),
-  /** In Unix milliseconds, the writes that the switch may lose. The end is absent until it is known. */
+  /** In Unix milliseconds, from when the switch may lose writes. Present once the last pass has begun. */
   lossFromMs: optional(isNumber),
+  /** From when it may lose new keys. */
+  unlistedFromMs: optional(isNumber),
+  /** By when the old server had stopped; absent until that is known. */
   lossToMs: optional(isNumber),
   /** The subdirectory to which a join moves the earlier data. */
   setAside: optional(isName),

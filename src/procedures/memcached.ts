@@ -2,10 +2,11 @@
 import { explain } from '../admin/explain.ts'
 import type { Io } from '../io/io.ts'
 import { sleep } from '../io/io.ts'
-import type { ListenPoint } from '../io/listen-points.ts'
+import { type ListenPoint, parseListener } from '../io/listen-points.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import { tcpAddresses } from '../options/memcached.ts'
 import { defaultsOf } from '../options/table.ts'
+import { textOf } from '../protocol/latin1.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
 import type { MemcachedPeer } from '../transfer/memcached/peer.ts'
 import { CONFIG_FILE, MEMCACHED, SERVICE, SOCKET, WRAPPER } from './names.ts'
@@ -81,12 +82,27 @@ export async function examineMemcached(
 ): Promise<RunningMemcached> {
   const peer = run.memcachedAt(firstListener(config))
   await assertIsService(run, peer)
-  const listeners = listenersOf(
-    await run.askStats(peer, 'settings'),
-    await run.askStats(peer, 'conns'),
-  )
+  run.examined = { peer, identity: (await retrying(run.io, [peer], () => peer.facts())).identity }
+  // For a Unix socket, `stats conns` has a truncated path, which arbitrary bytes may follow.
+  const path = (await run.askStats(peer, 'settings')).get('domain_socket') ?? 'NULL'
+  const listeners =
+    path === 'NULL' ? listenersOf(await run.askStats(peer, 'conns')) : [parseListener(textOf(path))]
   await assertMayListen(run.host, listeners, config, await serviceOverrides(run.host))
   return { peer, listeners }
+}
+
+/** Adds to an error whether the examined memcached still runs, and has its items. */
+export async function withFateOfMemcached(
+  { examined }: ProcedureRun,
+  why: string,
+): Promise<string> {
+  if (!examined) return why
+  const { peer, identity } = examined
+  const facts = await peer.facts().catch(() => null)
+  peer.close()
+  if (facts?.identity === identity) return `${why}; memcached is unchanged`
+  const fate = facts ? 'was restarted or flushed meanwhile' : 'does not answer'
+  return `${why}; memcached ${fate}: see journalctl --unit ${MEMCACHED}`
 }
 
 /** Gives memcached its name back, and makes it the service that starts at boot. */

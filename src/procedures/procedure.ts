@@ -27,7 +27,7 @@ const SETTLE_MS = 1_000
 export interface Procedure<Step extends string> extends StepPlan<Step> {
   readonly name: ProcedureName
   /** The command's error, once the old server has the port. @param state As the failure has left the machine. */
-  readonly describeFailure?: (why: string, state: HostState) => string
+  readonly describeFailure?: (why: string, state: HostState) => string | Promise<string>
 }
 
 export async function runProcedure<Step extends string>(
@@ -122,7 +122,7 @@ async function fail<Step extends string>(
   if (state.journal && !(mayRollBack && (await rollBack(run).catch(onFailure)))) {
     throw unfinished(`the ${state.journal.procedure} is unfinished`)
   }
-  throw new Error(describeFailure?.(why, state) ?? why)
+  throw new Error((await describeFailure?.(why, state)) ?? why)
 }
 
 async function cleanUp(run: ProcedureRun): Promise<void> {

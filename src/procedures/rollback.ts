@@ -4,7 +4,7 @@ import { ClusterPeer } from '../transfer/memcached/peer.ts'
 import { CopyState } from '../transfer/memcached/state.ts'
 import { discardData, REMOVED_FILE, restoreData, SET_ASIDE_FILE } from './data.ts'
 import type { Journal } from './journal.ts'
-import { updateJournal } from './journal.ts'
+import { recordLoss } from './last-pass.ts'
 import { accessByToken, changeSetting } from './membership.ts'
 import { awaitMemcached, enableMemcached, firstListener } from './memcached.ts'
 import {
@@ -114,8 +114,8 @@ async function restoreMemcached(run: ProcedureRun, state: HostState): Promise<vo
   reportSwitch(run, state.journal)
   try {
     const { source, selection } = await keysOfMemcached(run, state)
-    await switchToMemcached(run, await fillMemcached(run, source, selection))
-    return await updateJournal(host, { lossFromMs: undefined })
+    await switchToMemcached(run, await fillMemcached(run, source, selection), null)
+    return await recordLoss(host, {})
   } catch (error) {
     if ((await observeHost(host)).isMemcachedActive) return
     operator.say(`memcached cannot start with the keys: ${explain(error)}`)

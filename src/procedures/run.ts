@@ -46,6 +46,8 @@ export class ProcedureRun {
   hasBegun = false
   /** Whether this command has rolled back another, unfinished procedure. */
   hasRolledBackOther = false
+  /** The memcached that this command has examined, and its `PeerFacts.identity` at that time. */
+  examined: { readonly peer: Peer; readonly identity: string } | null = null
   readonly #opened: Closable[] = []
 
   constructor(

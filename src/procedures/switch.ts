@@ -8,7 +8,8 @@ import { counted } from '../protocol/words.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
 import type { Selection } from '../transfer/memcached/selection.ts'
 import type { Journal } from './journal.ts'
-import { updateJournal } from './journal.ts'
+import type { LastPass, OldClients } from './last-pass.ts'
+import { makeLastPass, recordLoss } from './last-pass.ts'
 import { awaitMemcached, enableMemcached, firstListener } from './memcached.ts'
 import { CONFIG_FILE, HOLD_FILE, MEMCACHED, SERVICE, SOCKET, WRAPPER } from './names.ts'
 import type { ProcedureRun } from './run.ts'
@@ -23,9 +24,8 @@ import {
 } from './temporaries.ts'
 import { Transfer } from './transfer.ts'
 
-/** Unix milliseconds. The port was closed for no longer than from `closingMs` to `openedMs`. */
+/** Unix milliseconds. The port was held or closed for no longer than from `closingMs` to `openedMs`. */
 export interface SwitchTimes {
-  readonly lastPassMs: number
   readonly closingMs: number
   readonly closedMs: number
   readonly openedMs: number
@@ -33,47 +33,36 @@ export interface SwitchTimes {
 
 export async function switchServers(
   run: ProcedureRun,
-  transfer: Transfer | null,
+  last: LastPass | null,
   close: () => Promise<void>,
   open: () => Promise<void>,
 ): Promise<SwitchTimes> {
   const { clock } = run.io
-  const lastPassMs = (await transfer?.converge()) ?? clock.wallMs()
   run.assertNotInterrupted()
   run.ignoresSignals = true
-  const closingMs = clock.wallMs()
+  const closingMs = last?.heldMs ?? clock.wallMs()
   await close()
   const closedMs = clock.wallMs()
   await open()
-  return { lastPassMs, closingMs, closedMs, openedMs: clock.wallMs() }
-}
-
-/** Lets a later command report the writes that a switch may lose. */
-export async function recordingLoss(
-  { host, io }: ProcedureRun,
-  work: () => Promise<SwitchTimes>,
-): Promise<SwitchTimes> {
-  await updateJournal(host, { lossFromMs: io.clock.wallMs(), lossToMs: undefined })
-  const times = await work()
-  await updateJournal(host, { lossFromMs: times.lastPassMs, lossToMs: times.closedMs })
-  return times
+  return { closingMs, closedMs, openedMs: clock.wallMs() }
 }
 
 export async function switchToRaftcached(
   run: ProcedureRun,
   transfer: Transfer | null,
+  clients: OldClients,
 ): Promise<SwitchTimes> {
   const { host } = run
   await overrideService(host, MEMCACHED, ...STOP_AT_ONCE)
   await overrideSocket(host)
   await host.reload()
+  const last = transfer && (await makeLastPass(run, transfer, clients))
   const close = (): Promise<void> => holdMemcached(host)
-  return recordingLoss(run, async () => {
-    const times = await switchServers(run, transfer, close, () => host.start(SOCKET))
-    await host.start(SERVICE, 'queued')
-    const boundMs = await readBoundMs(host)
-    return { ...times, closedMs: boundMs, openedMs: boundMs }
-  })
+  const { closingMs } = await switchServers(run, last, close, () => host.start(SOCKET))
+  await host.start(SERVICE, 'queued')
+  const boundMs = await readBoundMs(host)
+  await recordLoss(host, last ?? {}, boundMs)
+  return { closingMs, closedMs: boundMs, openedMs: boundMs }
 }
 
 /** A memcached on a private socket that has the keys. It restarts on its port with the same memory. */
@@ -97,10 +86,14 @@ export async function fillMemcached(
   return { transfer, warmConfig, listener: firstListener(config) }
 }
 
-/** @param leave Takes a member out of its cluster, just before the server stops. */
+/**
+ * @param clients null if nothing serves the port.
+ * @param leave Takes a member out of its cluster, just before the server stops.
+ */
 export async function switchToMemcached(
   run: ProcedureRun,
   { transfer, warmConfig, listener }: FilledMemcached,
+  clients: OldClients | null,
   leave?: () => Promise<void>,
 ): Promise<SwitchTimes> {
   const { host, io } = run
@@ -120,12 +113,15 @@ export async function switchToMemcached(
     await leave?.()
     await host.stop(SERVICE)
   }
-  const times = await switchServers(run, transfer, close, async () => {
+  if (!clients) await transfer.pass('all')
+  const last = clients && (await makeLastPass(run, transfer, clients))
+  const times = await switchServers(run, last, close, async () => {
     await awaitMemoryFile(host)
     await host.remove(HOLD_FILE)
     await host.start(MEMCACHED)
     await awaitMemcached(io, memcached).catch(giveUp)
   })
+  if (last) await recordLoss(host, last, times.closedMs)
   // memcached accepts writes by now, so only the proof that it is empty is a reason to go back.
   const keyCount = await transfer.countAt(memcached).catch(() => undefined)
   if (keyCount === null && (await run.askStats(memcached, '')).get('cmd_flush') === '0') {
@@ -145,12 +141,23 @@ export function reportSwitch(
   journal: Partial<Journal> | null,
   times?: SwitchTimes,
 ): void {
-  if (times)
-    operator.say(`The port was closed for at most ${pauseText(times.openedMs - times.closingMs)}.`)
-  const { lossFromMs, lossToMs = io.clock.wallMs() } = journal ?? {}
-  if (lossFromMs === undefined) return
-  const [from, to] = [lossFromMs, lossToMs].map((ms) => new Date(ms).toISOString())
-  operator.say(`Writes from ${from} to ${to} (${pauseText(lossToMs - lossFromMs)}) may be lost.`)
-  if (journal?.lossToMs === undefined)
+  const timeText = (ms: number): string => new Date(ms).toISOString()
+  if (times) {
+    const { closingMs, openedMs } = times
+    operator.say(
+      `The port was closed for at most ${pauseText(openedMs - closingMs)}, from ${timeText(closingMs)}.`,
+    )
+  }
+  const { lossFromMs, unlistedFromMs, lossToMs = io.clock.wallMs() } = journal ?? {}
+  const losses = [
+    ['Writes', lossFromMs],
+    ['New keys', unlistedFromMs],
+  ] as const
+  const lines = losses.flatMap(([what, fromMs = lossToMs]) => {
+    if (fromMs >= lossToMs) return []
+    return `${what} from ${timeText(fromMs)} to ${timeText(lossToMs)} (${pauseText(lossToMs - fromMs)}) may be lost.`
+  })
+  for (const line of lines) operator.say(line)
+  if (lines.length > 0 && journal?.lossToMs === undefined)
     operator.say('That period ended when the old server stopped, which was not recorded.')
 }

@@ -16,12 +16,11 @@ import { smallItemsWarning } from '../server/limits/small-items.ts'
 import { describeSurvival, isProven } from '../transfer/cookie/report.ts'
 import type { Presumption } from '../transfer/memcached/fates.ts'
 import { assertKeysFit } from '../transfer/memcached/key-limit.ts'
-import type { Peer } from '../transfer/memcached/peer.ts'
 import type { Recommendation } from '../transfer/memcached/recommendation.ts'
 import { softwareIn } from '../transfer/memcached/session-scan.ts'
-import type { MemcachedSurvey } from '../transfer/memcached/survey.ts'
-import { watchedShare } from '../transfer/memcached/write-watch.ts'
 import { dataFiles } from './data.ts'
+import { holdOfMemcached } from './holds/memcached.ts'
+import { forecastLoss, type OldClients } from './last-pass.ts'
 import type { RunningMemcached } from './memcached.ts'
 import { assertReplaceable, examineMemcached } from './memcached.ts'
 import {
@@ -48,9 +47,6 @@ import { httpAddressOf } from './socket-addresses.ts'
 import type { HostState } from './state.ts'
 import { chooseKeys } from './takeover-keys.ts'
 
-/** A shorter window of lost writes is not announced. */
-const SHORT_WINDOW_MS = 1_000
-
 export interface TakeoverRequest extends TypedLists {
   readonly replace?: boolean
   /** False if the keys that only look like sessions are cache. */
@@ -64,6 +60,7 @@ export interface TakeoverRequest extends TypedLists {
 export interface TakeoverPlan extends RunningMemcached {
   readonly config: MemcachedConfig
   readonly recommendation: Recommendation
+  readonly clients: OldClients
 }
 
 export async function planTakeover(
@@ -144,9 +141,11 @@ export async function planTakeover(
   const copied = recommendation.rows.filter(({ fate }) => fate !== 'cache')
   const copiedCount = copied.reduce((sum, { items }) => sum + items, 0)
   assertKeysFit(io.process, copiedCount)
-  const window = await describeWindow(memcached, found, copiedCount)
-  if (window) say(window)
-  return { peer: memcached, listeners, config, recommendation }
+  const hold = await holdOfMemcached(run, { peer: memcached, listeners })
+  const loss = forecastLoss(await hold.whyImpossible(), found.listingMs ?? 0, copiedCount)
+  if (loss.text) say(loss.text)
+  const clients = { hold, isLossAccepted: loss.isOfAllWrites }
+  return { peer: memcached, listeners, config, recommendation, clients }
 }
 
 /** Scripts were written for releases that copied all possible sessions, and so were earlier settings. */
@@ -156,23 +155,6 @@ function presumptionFor(
 ): Presumption {
   if (possibleSessions === false) return 'cache'
   return yes || rejectsVolatileCache(sources) ? 'unsure' : 'byEvidence'
-}
-
-/** Which writes the switch can lose; null if even a listing is short. */
-export async function describeWindow(
-  memcached: Peer,
-  { items, listingMs = 0 }: Pick<MemcachedSurvey, 'items' | 'listingMs'>,
-  copiedCount: number,
-): Promise<string | null> {
-  if (listingMs <= SHORT_WINDOW_MS) return null
-  const share = watchedShare(copiedCount, items)
-  const watch = share < 1 ? await memcached.watchWrites(() => false) : null
-  watch?.close()
-  const upTo = (ms: number): string => `up to about ${Math.ceil(ms / 1_000)} s`
-  const lost = 'The switch can lose the last writes, of'
-  return watch
-    ? `${lost} ${upTo(share * listingMs)}, or of ${upTo(listingMs)} if memcached is too busy to report them.`
-    : `${lost} ${upTo(listingMs)}, which is how long memcached takes to list its keys.`
 }
 
 async function assertMayTakeOver(

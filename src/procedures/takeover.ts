@@ -7,6 +7,7 @@ import { retrying } from '../transfer/memcached/copy.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
 import { selectKept, selectSurviving } from '../transfer/memcached/selection.ts'
 import { discardData } from './data.ts'
+import { withFateOfMemcached } from './memcached.ts'
 import { CONFIG_FILE, ENVIRONMENT_FILE, MEMCACHED, SERVICE } from './names.ts'
 import { runProcedure } from './procedure.ts'
 import { beginProcedure, finishProcedure } from './progress.ts'
@@ -59,7 +60,7 @@ export function takeOver(run: ProcedureRun, request: TakeoverRequest): Promise<v
         transfer = await copyToStaged(run, prepared(plan))
       },
       async switch() {
-        times = await switchToRaftcached(run, prepared(transfer))
+        times = await switchToRaftcached(run, prepared(transfer), prepared(plan).clients)
       },
       async start(state) {
         await putInService(host, state)
@@ -81,8 +82,8 @@ export function takeOver(run: ProcedureRun, request: TakeoverRequest): Promise<v
       finish: () => finishProcedure(run),
       repeat: (state) => repeatTakeover(run, state, request),
     },
-    describeFailure(why, state) {
-      if (!hasLeftMemcached(state)) return `${why}; memcached is unchanged`
+    async describeFailure(why, state) {
+      if (!hasLeftMemcached(state)) return withFateOfMemcached(run, why)
       return state.journal
         ? `${why}; memcached is back in service: see journalctl --unit 'raftcached*' for the cause`
         : why

@@ -1,4 +1,5 @@
 /** The units and files in /run that last until a command ends. While any exists, so does the work directory. */
+import { RELEASE_COMMAND } from '../io/firewall.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import { STAGED_SOCKET } from '../options/service-paths.ts'
 import { variableOf } from '../options/table.ts'
@@ -67,6 +68,7 @@ export function overrideSocket(host: ServiceHost): Promise<void> {
     '[Socket]',
     `ExecStartPre=test -e ${HOLD_FILE}`,
     `ExecStartPre=systemctl stop --job-mode=ignore-dependencies ${MEMCACHED}`,
+    `ExecStartPost=-${RELEASE_COMMAND}`,
     `ExecStartPost=-sh -c 'date +%%s%%3N >${BOUND_FILE}'`,
     `ExecStartPost=rm -f ${overrideOf(MEMCACHED)} ${overrideOf(SOCKET)}`,
     `ExecStartPost=systemctl --quiet enable ${SERVICE} ${SOCKET}`,
@@ -107,6 +109,7 @@ export async function reopenPort(host: ServiceHost): Promise<void> {
 /** memcached stays held if a switch has left no server running, because it would start empty. */
 export async function removeTemporaries(host: ServiceHost): Promise<void> {
   if (!(await host.stat(WORK_DIRECTORY))) return
+  await host.releasePorts()
   const [memcached, service] = await host.units(MEMCACHED, SERVICE)
   const isPrivate =
     (await host.stat(PRIVATE_VARIABLES)) ||

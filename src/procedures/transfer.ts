@@ -5,22 +5,22 @@ import type { Io } from '../io/io.ts'
 import { listsIn } from '../protocol/cluster/eviction-settings.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { counted } from '../protocol/words.ts'
-import { Copy } from '../transfer/memcached/copy.ts'
+import { Copy, retrying } from '../transfer/memcached/copy.ts'
+import type { PassScope } from '../transfer/memcached/pass.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
 import type { Selection } from '../transfer/memcached/selection.ts'
 import { selectSurviving } from '../transfer/memcached/selection.ts'
 import { CopyState } from '../transfer/memcached/state.ts'
-import type { WriteWatch } from '../transfer/memcached/write-watch.ts'
 import { WORK_DIRECTORY } from './names.ts'
 import type { Operator, ProcedureRun } from './run.ts'
 import { makeWorkDirectory } from './temporaries.ts'
 
 const PROGRESS_MS = 2_000
-const LAST_PASSES_MAX = 5
+const INSPECTIONS_MAX = 5
 /** Another pass is worthwhile while each takes less than this share of the time of the previous one. */
 const PASS_GAIN = 0.8
-/** The application may delete this many keys, or half of them, between a switch and its check. */
-const DELETED_MAX = 10
+/** Besides the deleted keys, this many, or half of them, may vanish between a switch and its check. */
+const VANISHED_MAX = 10
 
 export interface Sides {
   readonly source: Peer
@@ -30,12 +30,20 @@ export interface Sides {
   readonly statePath?: string
 }
 
+export interface TimedPass {
+  readonly scope: PassScope
+  /** In Unix milliseconds. */
+  readonly startMs: number
+  readonly durationMs: number
+}
+
 export class Transfer {
   readonly #copy: Copy
   readonly #target: Peer
   readonly #io: Io
   readonly #operator: Operator
   #keyCount = 0
+  #listedMs = 0
 
   private constructor({ io, operator }: ProcedureRun, copy: Copy, target: Peer) {
     this.#io = io
@@ -76,9 +84,9 @@ export class Transfer {
     })
     const transfer = new Transfer(run, copy, target)
     await copy.begin()
-    await transfer.#pass()
+    await transfer.#pass(false, 'all')
     // The second pass finds the items that the first listing has missed.
-    await transfer.#pass()
+    await transfer.#pass(false, 'all')
     return transfer
   }
 
@@ -92,9 +100,14 @@ export class Transfer {
     throw new Error(`${what}: ${this.#memoryAdvice}`)
   }
 
-  /** Makes a last pass, from a source that accepts no more writes. */
-  async finish(): Promise<void> {
-    await this.#pass(true)
+  /** Makes a pass that a switch may follow. */
+  pass(scope: PassScope): Promise<TimedPass> {
+    return this.#pass(true, scope)
+  }
+
+  /** When the last listing of all keys began, in Unix milliseconds. A newer key may be unknown. */
+  get listedMs(): number {
+    return this.#listedMs
   }
 
   /** How many selected keys the source had in the last pass. */
@@ -102,29 +115,20 @@ export class Transfer {
     return this.#keyCount
   }
 
-  /** Makes passes until they get no shorter. @returns when the last began, in Unix milliseconds. */
-  async converge(): Promise<number> {
-    const watch = await this.#copy.watchSource()
-    try {
-      if (watch) {
-        // The watch collects keys from its first call on. Any earlier key needs two listings, as in `start`.
-        await watch.takeKeys()
-        await this.#pass(true)
-        await this.#pass(true)
-      }
-      let previous = { durationMs: Number.POSITIVE_INFINITY, hasListedAll: true }
-      for (let count = 1; ; count++) {
-        const { startMs, hasListedAll } = await this.#pass(true, watch)
-        const durationMs = this.#io.clock.wallMs() - startMs
-        // After a burst that the watch could not follow, the next pass may be short again.
-        const isSetback = hasListedAll && !previous.hasListedAll
-        const isSettled = durationMs > PASS_GAIN * previous.durationMs && !isSetback
-        if (isSettled || count === LAST_PASSES_MAX) return startMs
-        previous = { durationMs, hasListedAll }
-      }
-    } finally {
-      watch?.close()
+  /**
+   * Lists all keys, and then inspects the known keys, until a pass takes at most `goalMs` or gets no shorter.
+   * @returns the last pass.
+   */
+  async converge(goalMs: number): Promise<TimedPass> {
+    const listing = await this.pass('all')
+    let last = listing
+    for (let count = 0; count < INSPECTIONS_MAX && last.durationMs > goalMs; count++) {
+      const previous = last
+      last = await this.pass('known')
+      if (last.durationMs > PASS_GAIN * previous.durationMs) break
     }
+    // If most keys are sessions, a listing is the faster way.
+    return last.durationMs > listing.durationMs ? this.pass('all') : last
   }
 
   /**
@@ -133,7 +137,9 @@ export class Transfer {
    */
   async countAt(server: Peer): Promise<number | null> {
     const { missingCount, targetCount } = await this.#copy.count(server)
-    return missingCount > Math.max(DELETED_MAX, this.#keyCount / 2) ? null : targetCount
+    const stats = await retrying(this.#io, [server], () => server.stats(''))
+    const lostCount = missingCount - Number(stats.get('delete_hits') ?? 0)
+    return lostCount > Math.max(VANISHED_MAX, this.#keyCount / 2) ? null : targetCount
   }
 
   get #memoryAdvice(): string {
@@ -141,14 +147,12 @@ export class Transfer {
     return `${neededMib === null ? 'raise -m' : `set -m ${neededMib}`} in /etc/memcached.conf, and run the command again`
   }
 
-  async #pass(
-    isUrgent = false,
-    watch: WriteWatch | null = null,
-  ): Promise<{ startMs: number; hasListedAll: boolean }> {
-    const { result, startMs } = await this.#copy.pass(isUrgent, watch)
-    const { refusal, refusedCount, listedCount, hasListedAll } = result
+  async #pass(isUrgent: boolean, scope: PassScope): Promise<TimedPass> {
+    const { result, startMs } = await this.#copy.pass(isUrgent, scope)
+    const { refusal, refusedCount, listedCount } = result
     this.#keyCount = listedCount
-    if (!refusal) return { startMs, hasListedAll }
+    if (scope === 'all') this.#listedMs = startMs
+    if (!refusal) return { scope, startMs, durationMs: this.#io.clock.wallMs() - startMs }
     const what = `${this.#target.name} has refused ${counted(refusedCount, 'item')}`
     const advice = refusal.why.includes('out of memory') ? `: ${this.#memoryAdvice}` : ''
     throw new Error(`${what}, such as ${textOf(refusal.key)} (${refusal.why})${advice}`)

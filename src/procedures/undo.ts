@@ -7,6 +7,7 @@ import { STAGED_SOCKET } from '../options/service-paths.ts'
 import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
 import type { Departure } from './departure.ts'
 import { planDeparture, planServiceDeparture } from './departure.ts'
+import { holdOfServer } from './holds/server.ts'
 import { forgetCluster, saveToken } from './membership.ts'
 import { enableMemcached, firstListener } from './memcached.ts'
 import {
@@ -29,7 +30,7 @@ import { startStaged } from './staged-store.ts'
 import type { HostState } from './state.ts'
 import { prepared } from './steps.ts'
 import type { FilledMemcached, SwitchTimes } from './switch.ts'
-import { fillMemcached, recordingLoss, reportSwitch, switchToMemcached } from './switch.ts'
+import { fillMemcached, reportSwitch, switchToMemcached } from './switch.ts'
 import { survivingKeysOf } from './transfer.ts'
 
 const WITHOUT_KEYS = `To go back without the keys: systemctl disable --now ${SERVICE} ${SOCKET}; systemctl start memcached`
@@ -77,12 +78,14 @@ export function undoTakeover(run: ProcedureRun): Promise<void> {
         departure = found.departure
         filled = await fillMemcached(run, found.source, await survivingKeysOf(run, found.source))
       },
-      async switch() {
+      async switch(state) {
         if (departure) {
           await saveToken(host, departure.token)
           await host.writeFile(COPIED_FROM_FILE, departure.token.cluster)
         }
-        times = await recordingLoss(run, () => switchToMemcached(run, prepared(filled), leave))
+        const hasClients = state.isServiceActive || state.isSocketActive
+        const clients = hasClients ? { hold: holdOfServer(run, await serviceListener(host)) } : null
+        times = await switchToMemcached(run, prepared(filled), clients, leave)
       },
       async forget(state) {
         if (!times) tolerance = await completeInterrupted(run, state)

@@ -2,7 +2,6 @@
 import { type ListenPoint, listenerText, parseListener } from '../io/listen-points.ts'
 import type { FileAccess } from '../io/service-host.ts'
 import type { Variables } from '../options/parser.ts'
-import { textOf } from '../protocol/latin1.ts'
 import type { StatLines } from '../protocol/memcached/stat-lines.ts'
 
 /**
@@ -23,10 +22,8 @@ const HARMLESS = [
 const HARMLESS_LINE =
   /^((Limit\w+|TasksMax|Memory(Max|High|Limit)|Timeout\w*Sec)\s*=\s*infinity|Standard(Output|Error)\s*=\s*(journal|syslog))$/
 
-/** Reads memcached's replies to `stats settings` and `stats conns`. The latter truncates a path. */
-export function listenersOf(settings: StatLines, connections: StatLines): ListenPoint[] {
-  const path = settings.get('domain_socket') ?? 'NULL'
-  if (path !== 'NULL') return [parseListener(textOf(path))]
+/** Reads memcached's reply to `stats conns`. */
+export function listenersOf(connections: StatLines): ListenPoint[] {
   return [...connections].flatMap(([name, state]) => {
     if (state !== 'conn_listening') return []
     const text = connections.get(name.replace(/state$/, 'addr')) ?? ''

@@ -329,6 +329,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
         return replies.add('OK\r\n')
       case 'confirmReads':
         return replies.add(`${SERVER_CONFIRMS}\r\n`)
+      case 'pauseWrites':
       case 'tunnel':
         return replies.add('SERVER_ERROR this is a proxy: run the command on a member\r\n')
       case 'term':

@@ -115,6 +115,7 @@ export class Server {
       logger,
       memoryLimitBytes,
       onShutdown: options.onShutdown,
+      isAnyWriting: () => this.#clients.isAnyWriting,
       clusterId: () => this.group,
       balancersNow: () => this.#member.balancersNow,
     })

@@ -136,6 +136,8 @@ export type Request =
   /** Resharding: the target shard count, or `stop` to halt the migration in progress. */
   /** `plan` is the number from an earlier reply, or 0 to be told one. */
   | { readonly kind: 'reshard'; readonly wanted: string; readonly plan: string | undefined }
+  /** Refuses all writes for this long, or until the connection closes (write-pause.ts). */
+  | { readonly kind: 'pauseWrites'; readonly forMs: number }
   /** The result of a backup (backup-record.ts). */
   | { readonly kind: 'recordBackup'; readonly words: readonly string[] }
   /**
@@ -164,6 +166,8 @@ export type Request =
  * client can send it with `stats`.
  */
 export const DUMPS = { metadump: 'lru_crawler metadump', mgdump: 'lru_crawler mgdump' } as const
+
+export const PAUSE_WRITES = 'pause-writes'
 
 const EXPTIME_ERROR = 'CLIENT_ERROR invalid exptime argument'
 const AUTOMOVE_MAX = 2
@@ -254,6 +258,9 @@ export function parseLine(words: readonly string[]): Request | null {
     case 'follow-ack':
     case 'unfollow':
       return parseFollow(words) ?? answer(FORMAT_ERROR)
+    case PAUSE_WRITES:
+      if (!/^\d{1,5}$/.test(words[1] ?? '')) return answer(FORMAT_ERROR)
+      return { kind: 'pauseWrites', forMs: Number(words[1]) }
     case 'record-backup':
       return { kind: 'recordBackup', words: words.slice(1) }
     case 'backup':

@@ -7,7 +7,7 @@ import { parseCommand } from '../../protocol/commands/commands.ts'
 import { isOpen } from '../../protocol/commands/session-lines.ts'
 import { verbAt } from '../../protocol/commands/table.ts'
 import type { WatchTarget } from '../../protocol/memcached/follow.ts'
-import type { Request } from '../../protocol/memcached/requests.ts'
+import { PAUSE_WRITES, type Request } from '../../protocol/memcached/requests.ts'
 
 /** @returns the command of a request that changes or copies the cluster; otherwise null. */
 export function auditedAction(request: Request): string | null {
@@ -18,6 +18,8 @@ export function auditedAction(request: Request): string | null {
       return request.isExport ? 'export' : 'backup'
     case 'shutdown':
       return request.kind
+    case 'pauseWrites':
+      return PAUSE_WRITES
     case 'verbosity':
       return `verbosity ${request.level}`
     case 'stats':

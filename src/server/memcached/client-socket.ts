@@ -154,6 +154,11 @@ export abstract class ClientSocket implements StreamHandler {
     return this.stream.bufferedBytes
   }
 
+  /** Whether this server has begun a write of the client, and does not know the outcome yet. */
+  get isWriting(): boolean {
+    return false
+  }
+
   /** Whether the client waits for data that is not a queued reply. */
   protected get isSubscribed(): boolean {
     return false

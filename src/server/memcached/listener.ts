@@ -142,6 +142,10 @@ export class ClientListener {
     return this.#connections.size
   }
 
+  get isAnyWriting(): boolean {
+    return this.#connections.values().some((each) => each.isWriting)
+  }
+
   /** Connections may open and close during the iteration. */
   *facts(nowMs: number): Generator<ConnectionFacts, void> {
     for (const connection of this.#connections) yield connection.facts(nowMs)

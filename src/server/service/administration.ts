@@ -13,6 +13,8 @@ export interface AdministrationOptions {
   readonly memoryLimitBytes: number
   /** Absent if clients may not shut down the process. */
   readonly onShutdown: (() => void) | undefined
+  /** Whether a client waits for the outcome of a write. */
+  readonly isAnyWriting: () => boolean
   readonly clusterId: () => string | null
   readonly balancersNow: () => BalancersNow
 }
@@ -53,6 +55,12 @@ export class Administration implements AdminTarget {
     const { term } = raft
     const whyLate = () => (raft.term === term ? null : whyNotLeader(raft.leaderId))
     replica.barrier(readerOf((failure) => done(failure ?? whyLate())))
+  }
+
+  /** @returns false while a write from before the pause may still be acknowledged. */
+  pauseWrites(forMs: number): boolean {
+    this.gateway.writePause.set(forMs)
+    return !this.#options.isAnyWriting()
   }
 
   setMemoryLimit(bytes: number): void {

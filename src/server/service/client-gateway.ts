@@ -30,6 +30,7 @@ import type { ItemLists } from './dump-reply.ts'
 import { NoreplyWrites } from './noreply-writes.ts'
 import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
+import { PAUSED, WritePause } from './write-pause.ts'
 
 export interface ClientGatewayOptions {
   readonly io: Io
@@ -55,6 +56,7 @@ export class ClientGateway implements ClientStore {
   readonly watches: Watches
   readonly noreplyWrites: NoreplyWrites
   readonly cacheFlushes: CacheFlushes
+  readonly writePause: WritePause
   replica: Replica | null = null
   /** Routes requests for other shards' keys; null in an unsharded cluster. */
   shards: ShardRouter | null = null
@@ -75,6 +77,7 @@ export class ClientGateway implements ClientStore {
     this.noteLeader(false)
     // The clients of a token member wait in its backlog from the start.
     if (options.hasToken) this.#outage.leaderlessSinceMs = io.clock.monotonicMs()
+    this.writePause = new WritePause(io.timers)
     this.noreplyWrites = new NoreplyWrites(io)
     this.watches = new Watches({ io, replica: () => this.replica ?? options.whyNoReplica() })
     this.cacheFlushes = new CacheFlushes({
@@ -167,6 +170,7 @@ export class ClientGateway implements ClientStore {
   }
 
   write(command: Buffer, waiter: Waiter): void {
+    if (this.writePause.isActive) return waiter.done(PAUSED)
     if (this.shards && !this.#mustWait) return this.shards.writes.write(command, waiter)
     const { client } = waiter
     if (client.isOrderLost) return waiter.done({ kind: 'notStored', why: ORDER_LOST })
@@ -186,13 +190,14 @@ export class ClientGateway implements ClientStore {
   }
 
   writeSets(commands: Buffer, waiter: Waiter): boolean {
-    if (this.#mustWait || this.relay) return false
+    if (this.#mustWait || this.relay || this.writePause.isActive) return false
     if (this.shards && !this.shards.writes.areOwn(commands, waiter.client)) return false
     return this.replica?.writeSets(commands, waiter) ?? false
   }
 
   flush(command: Buffer, waiter: Waiter): void {
-    this.cacheFlushes.flush(command, waiter)
+    if (this.writePause.isActive) waiter.done(PAUSED)
+    else this.cacheFlushes.flush(command, waiter)
   }
 
   /** @param isRetrying Whether the reader comes from `#acrossShardChange`. */

@@ -15,7 +15,7 @@ export interface ClientServices {
   /** Called just before a connection is reset because of `--close-when-isolated`. */
   readonly onReset?: () => void
   readonly store: ClientStore
-  readonly admin: Pick<Administration, 'run' | 'confirmTerm' | 'shutDown'>
+  readonly admin: Pick<Administration, 'run' | 'confirmTerm' | 'pauseWrites' | 'shutDown'>
   readonly reports: Pick<Reports, 'statsReply' | 'answer' | 'discover'>
   readonly backups: Pick<Backups, 'open'>
   /** null if no login is required. */

@@ -105,6 +105,7 @@ const ONE_LINE_REPLIES: readonly Request['kind'][] = [
   'sets',
   'stats',
   'backup',
+  'pauseWrites',
   'acceptProvisional',
   'confirmReads',
   'term',

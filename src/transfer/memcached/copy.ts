@@ -19,13 +19,12 @@ import {
 } from './census.ts'
 import { assertKeysFit } from './key-limit.ts'
 import { PassingError } from './link.ts'
-import { COPY_UNIQUES, CopyPass, type PassResult, SLACK_S } from './pass.ts'
+import { COPY_UNIQUES, CopyPass, type PassResult, type PassScope, SLACK_S } from './pass.ts'
 import type { Peer, PeerFacts } from './peer.ts'
 import type { Selection } from './selection.ts'
 import { selectKept } from './selection.ts'
 import type { SlabPlan } from './slabs.ts'
 import type { CopyState, KeyRecord, StateHeader } from './state.ts'
-import { type WriteWatch, watchedShare } from './write-watch.ts'
 
 const RETRY_MS = 30_000
 const RETRY_PAUSE_MS = 300
@@ -368,27 +367,13 @@ export class Copy {
     return count
   }
 
-  /** @returns null unless a watch of the only source would make the next passes shorter. */
-  async watchSource(): Promise<WriteWatch | null> {
-    const {
-      sources: [source, ...others],
-      selection,
-      state,
-    } = this.#task
-    if (!source || others.length > 0) return null
-    const itemCount = this.#lastFacts.get(source)?.itemCount ?? 0
-    if (watchedShare(state.records.size, itemCount) >= 1) return null
-    return source.watchWrites(selection.includes)
-  }
-
   /**
    * @param isUrgent Whether a switch may follow, which no crawl should delay.
-   * @param watch From `watchSource`. The pass then inspects only the known keys, and those that the watch reports.
    * @returns the pass's result, and when it began in Unix milliseconds.
    */
   async pass(
     isUrgent = false,
-    watch: WriteWatch | null = null,
+    scope: PassScope = 'all',
   ): Promise<{ result: PassResult; startMs: number }> {
     const { io, sources, state, follows, signal, onProgress } = this.#task
     const assertSamePeers = async (): Promise<void> => {
@@ -401,17 +386,13 @@ export class Copy {
       }
       onProgress(doneCount, totalCount)
     }
-    let attemptCount = 0
     return this.#retrying(async (onBatch) => {
       const startMs = io.clock.wallMs()
-      // A failed attempt has taken keys that it may not have copied.
-      const isRetry = attemptCount++ > 0
-      const storedKeys = (await watch?.takeKeys()) ?? null
       await assertSamePeers()
       const facts = new Map(this.#lastFacts)
       const options = {
         ...this.#task,
-        storedKeys: isRetry ? null : storedKeys,
+        scope,
         batchKeys: this.#batchKeys,
         isOmitted: (key: string, accessedS: number) =>
           accessedS <= this.#plannedS && this.#plan?.omittedKeys.has(key) === true,

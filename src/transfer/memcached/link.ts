@@ -56,6 +56,11 @@ export class MemcachedLink {
     return link
   }
 
+  get localAddress(): Address {
+    const { localHost: host = '', localPort: port = 0 } = this.#stream
+    return { host, port }
+  }
+
   send(chunks: readonly (Buffer | string)[]): void {
     const bytes = chunks.map((each) =>
       typeof each === 'string' ? Buffer.from(each, 'latin1') : each,

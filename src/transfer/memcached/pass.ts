@@ -24,6 +24,9 @@ export const SLACK_S = 2
 /** How many CAS uniques belong to one copy. */
 export const COPY_UNIQUES = 2 ** 35
 
+/** A pass lists all keys, or inspects only the keys that earlier passes have found in the only source. */
+export type PassScope = 'all' | 'known'
+
 export interface PassOptions {
   readonly io: Io
   readonly sources: readonly Peer[]
@@ -34,8 +37,7 @@ export interface PassOptions {
   readonly isOmitted: (key: string, accessedS: number) => boolean
   /** Whether a source has evicted items of this key's class since the last complete pass began. */
   readonly hasEvicted: (source: Peer, key: string) => boolean
-  /** The selected keys that the only source has stored since the last pass began; null if unknown. */
-  readonly storedKeys: ReadonlySet<string> | null
+  readonly scope: PassScope
   /** The most keys in one batch. */
   readonly batchKeys: number
   /** Rejects if a source has lost its items, or the target its copies. */
@@ -45,8 +47,6 @@ export interface PassOptions {
 }
 
 export class PassResult {
-  /** False if the pass has inspected only the known and the stored keys. */
-  hasListedAll = true
   /** The selected keys that the sources have listed, and those on more than one source. */
   listedCount = 0
   duplicateCount = 0
@@ -83,9 +83,9 @@ export class CopyPass {
   }
 
   async run(): Promise<void> {
-    const { sources, selection, state, onProgress } = this.#options
-    const keys = this.#possibleKeys()
-    this.result.hasListedAll = keys === null
+    const { sources, selection, state, scope, onProgress } = this.#options
+    // A packet does not tell an item's lifetime, so such a key counts as not listed, and is fetched.
+    const keys = scope === 'known' && [...state.records.keys()].filter((key) => !needsPacket(key))
     for (const [at, source] of sources.entries()) {
       const note = (item: DumpedItem): void => this.#note(item, at, source.aheadS)
       await (keys ? source.listKeys(keys, note) : source.list(listedPrefixesOf(selection), note))
@@ -107,16 +107,6 @@ export class CopyPass {
   }
 
   // ---------------------------------------------------------------- listing
-
-  /** Every selected key that the source can have; null if only a listing can tell. */
-  #possibleKeys(): string[] | null {
-    const { storedKeys, state } = this.#options
-    if (!storedKeys) return null
-    const keys = [...state.records.keys()]
-    for (const key of storedKeys) if (!state.records.has(key)) keys.push(key)
-    // A packet does not tell an item's lifetime.
-    return keys.some(needsPacket) ? null : keys
-  }
 
   /** Of a key's items on several sources, the one that was accessed last counts, even once it is gone. */
   #note(item: DumpedItem, source: number, aheadS: number): void {
@@ -246,9 +236,10 @@ export class CopyPass {
     const { result } = this
     const { state, target } = this.#options
     const taken: Change[] = []
-    const open = changes.filter(
-      (change) => change.record.status !== 'released' && this.#fits(change),
-    )
+    const open = changes.filter(({ record }) => record.status !== 'released')
+    // The copy of an earlier value must not stay in place of an item that cannot be stored.
+    const outdated: Change[] = []
+    for (const change of open) if (!this.#isStorable(change)) change.item = null
     // If the reply is lost, the record is what leads to the copy.
     const stores = open.filter(({ item }) => item)
     for (const { record, item } of stores) record.sentChecksum = crc32(item?.value ?? NO_BYTES)
@@ -259,6 +250,7 @@ export class CopyPass {
       const { key, record, item, copy } = change
       if (status === 'refused') {
         this.#noteRefused(key, why)
+        if (item && copy) outdated.push({ ...change, item: null })
       } else if (status === 'conflict' && !copy) taken.push(change)
       else if (status !== 'done') record.status = 'released'
       else if (item) {
@@ -270,13 +262,18 @@ export class CopyPass {
         record.sourceUnique = '0'
       }
     }
+    if (outdated.length > 0) await this.#write(outdated)
     return taken
   }
 
-  #fits({ key, item }: Change): boolean {
-    const fits = key.length + (item?.value?.length ?? 0) <= this.#options.target.itemBytesMax
-    if (!fits) this.#noteRefused(key, 'it is too large')
-    return fits
+  #isStorable({ key, record, item, copy }: Change): boolean {
+    if (!item) return false
+    if (key.length + (item.value?.length ?? 0) > this.#options.target.itemBytesMax) {
+      this.#noteRefused(key, 'it is too large')
+      return false
+    }
+    const isExpiring = this.#secondsLeft(record, item) === 0
+    return !isExpiring || this.#hasExpired(record) || this.#touchedSeconds(record, copy) !== 0
   }
 
   #noteRefused(key: string, why: string): void {

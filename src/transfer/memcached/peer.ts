@@ -21,7 +21,6 @@ import {
   shownReply,
 } from './requests.ts'
 import { type SlabLayout, slabLayoutOf } from './slabs.ts'
-import { WriteWatch } from './write-watch.ts'
 
 /** The first version that accepts keys in base64. */
 export const OLDEST_MEMCACHED = '1.6.10'
@@ -49,7 +48,8 @@ export interface PeerFacts {
   readonly flushCount: number
 }
 
-type LinkUse = 'text' | 'packets'
+const LINK_USES = ['text', 'packets', 'listing'] as const
+type LinkUse = (typeof LINK_USES)[number]
 
 export abstract class Peer {
   abstract readonly name: string
@@ -65,7 +65,6 @@ export abstract class Peer {
   /** null unless the server is a memcached that has been checked. */
   slabs: SlabLayout | null = null
   readonly #links = new Map<LinkUse, MemcachedLink>()
-  #listing: MemcachedLink | null = null
 
   constructor(io: Io) {
     this.io = io
@@ -98,9 +97,11 @@ export abstract class Peer {
   /** Call it often between listings, which keep memcached from freeing its expired items. */
   async freeExpired(): Promise<void> {}
 
-  /** @returns null if the server does not report its writes. */
-  async watchWrites(_includes: (key: string) => boolean): Promise<WriteWatch | null> {
-    return null
+  /** Opens every connection that the next pass may need. @returns their local ends. */
+  async openLinks(): Promise<Address[]> {
+    const ends: Address[] = []
+    for (const use of LINK_USES) ends.push((await this.link(use)).localAddress)
+    return ends
   }
 
   async stats(group: string): Promise<StatLines> {
@@ -118,9 +119,11 @@ export abstract class Peer {
   }
 
   async list(prefixes: readonly string[], onItem: (item: DumpedItem) => void): Promise<void> {
-    const link = await this.connect()
-    this.#listing = link
-    await listItems(link, prefixes, onItem).finally(() => this.abortListing())
+    const link = await this.link('listing')
+    await listItems(link, prefixes, onItem).catch((error) => {
+      this.abortListing()
+      throw error
+    })
   }
 
   /** Like `list`, for these keys alone. None may need a packet. Every item seems just accessed. */
@@ -145,8 +148,8 @@ export abstract class Peer {
 
   /** A listing in progress fails for a passing reason. */
   abortListing(): void {
-    this.#listing?.close()
-    this.#listing = null
+    this.#links.get('listing')?.close()
+    this.#links.delete('listing')
   }
 
   /** @returns an answer for each request. No two may have the same key. */
@@ -239,11 +242,6 @@ export class MemcachedPeer extends Peer {
     if ((await link.line()) === 'OK') this.#isCrawling = true
   }
 
-  override watchWrites(includes: (key: string) => boolean): Promise<WriteWatch | null> {
-    const countDropped = async () => Number((await this.stats('')).get('log_worker_dropped'))
-    return WriteWatch.open({ io: this.io, connect: () => this.connect(), includes, countDropped })
-  }
-
   /** A listing needs the crawler. */
   override async list(
     prefixes: readonly string[],
@@ -261,7 +259,7 @@ export class MemcachedPeer extends Peer {
     return super.ask(this.#hasConditionalDelete ? requests : requests.map(withoutConditionalDelete))
   }
 
-  protected connect(): Promise<MemcachedLink> {
+  connect(): Promise<MemcachedLink> {
     return MemcachedLink.open(this.io, this.#address, 'memcached')
   }
 

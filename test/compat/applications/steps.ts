@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { Overview } from '../../../src/admin/overview.ts'
 import type { BridgedMachine } from '../package/bridged-machine.ts'
+import { closedPeriodIn } from '../package/switch-report.ts'
 import {
   type Application,
   logInToWiki,
@@ -49,10 +50,7 @@ export const STEPS: readonly Step[] = [
 
 async function takeOver({ front }: Site): Promise<Outcome> {
   const output = await front.run('raftcached takeover --yes')
-  const [, seconds, from = '', to = ''] =
-    /closed for at most (\S+) s.\nWrites from (\S+) to (\S+) /.exec(output) ?? []
-  expect(seconds, output).toBeDefined()
-  const outage = { fromMs: Date.parse(from), toMs: Date.parse(to) + 1000 * Number(seconds) }
+  const outage = closedPeriodIn(output) ?? expect.unreachable(output)
   return { outage, hasClosedPort: true }
 }
 

@@ -22,5 +22,5 @@ chmod 755 "${groups[@]}"
   for group in "${groups[@]}"; do echo 0 >"$group/cgroup.procs"; done
   export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1
   exec systemd-nspawn --quiet --boot --directory="$1" "${network:---private-network}" \
-    --register=no --keep-unit --link-journal=no --resolv-conf=off --console=passive
+    --capability=CAP_NET_ADMIN --register=no --keep-unit --link-journal=no --resolv-conf=off --console=passive
 )

@@ -5,7 +5,16 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { buildOrReuse } from '../../support/artifacts.ts'
 
-const PACKAGES = ['systemd', 'systemd-sysv', 'dbus', 'memcached', 'libstdc++6', 'libatomic1']
+/** With the package's dependencies, and with nftables, which it recommends. */
+const PACKAGES = [
+  'systemd',
+  'systemd-sysv',
+  'dbus',
+  'memcached',
+  'libstdc++6',
+  'libatomic1',
+  'nftables',
+]
 
 export interface System {
   /** Systems of one name are built only once. */

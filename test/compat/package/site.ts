@@ -36,8 +36,8 @@ export function useSite<T extends DebianMachine>(
     noteWindow(await guest.run(`umask 077; raftcached takeover --yes ${flags}`))
   const noteWindow = (output: string) => {
     expect(output).toMatch(/The port was closed for at most [\d.]+ s/)
-    const [, from = '', to = ''] = /Writes from (\S+) to (\S+) /.exec(output) ?? []
-    windows.push([Date.parse(from), Date.parse(to)])
+    for (const [, from = '', to = ''] of output.matchAll(/(?:Writes|keys) from (\S+) to (\S+) /g))
+      windows.push([Date.parse(from), Date.parse(to)])
     return output
   }
   const expectSessionsIn = async (expected: string) => {

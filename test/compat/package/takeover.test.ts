@@ -51,7 +51,7 @@ function defineTests() {
 
   test('a bad memcached.conf leaves memcached serving', SLOW, async () => {
     await guest.run('echo "-I 32m" >> /etc/memcached.conf')
-    await expectRefusal('', /memcached.conf: line \d+: .*32m.*memcached is unchanged/)
+    await expectRefusal('', /memcached.conf: line \d+: .*32m/)
     await guest.run("sed -i '/^-I 32m/d' /etc/memcached.conf")
   })
 

@@ -12,6 +12,7 @@ import { makeDirectory } from '../../support/processes.ts'
 import { ROOT } from '../../support/root.ts'
 import { canBootWith } from './debian.ts'
 import { Bridge } from './network.ts'
+import { closedPeriodIn } from './switch-report.ts'
 import { Visitors } from './visitors.ts'
 import { buildImage, WebMachine } from './web-machine.ts'
 
@@ -61,13 +62,11 @@ function defineTests() {
 
   const expectSessions = async (machines?: WebMachine[]) =>
     expect(await visitors.check(machines)).toEqual([])
-  /** Only a switch from memcached may lose writes or refuse connections, and only when it says so. */
+  /** Only a switch from memcached may fail pages, and only when it says so. */
   const switchWith = async (machine: WebMachine, script: string) => {
     const output = await machine.run(`umask 077; ${script}`)
-    const [, seconds, from = '', to = ''] =
-      /closed for at most (\S+) s.\nWrites from (\S+) to (\S+) /.exec(output) ?? []
-    const toMs = Date.parse(to) + 1000 * Number(seconds)
-    if (seconds) visitors.excuse({ machine, fromMs: Date.parse(from), toMs })
+    const closed = closedPeriodIn(output)
+    if (closed) visitors.excuse({ machine, ...closed })
     return output
   }
   const joinTo = async (member: WebMachine, machine: WebMachine) => {

@@ -11,20 +11,9 @@ test("the socket listens on each of memcached's addresses", () => {
     ['28:addr', 'tcp:127.0.0.1:40000'],
     ['28:state', 'conn_parse_cmd'],
   ])
-  expect(
-    socketDropIn(listenersOf(new Map([['domain_socket', 'NULL']]), connections), null),
-  ).toContain(
+  expect(socketDropIn(listenersOf(connections), null)).toContain(
     'ListenStream=\nListenStream=0.0.0.0:11211\nListenStream=[::]:11211\nBindIPv6Only=ipv6-only\n',
   )
-})
-
-test('the path of a Unix socket is whole, although memcached lists it truncated', () => {
-  const path = '/var/run/memcached/memcached.sock'
-  const connections = new Map([
-    ['26:addr', `unix:${path.slice(0, 26)}`],
-    ['26:state', 'conn_listening'],
-  ])
-  expect(listenersOf(new Map([['domain_socket', path]]), connections)).toEqual([path])
 })
 
 test('a Unix socket keeps its mode and its owner', () => {

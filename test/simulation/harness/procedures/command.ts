@@ -20,6 +20,7 @@ const READS: readonly string[] = [
   'isProcessOf',
   'addressTowards',
   'assertFree',
+  'canHoldPorts',
 ] satisfies (keyof ServiceHost)[]
 
 export interface Interruption {
@@ -47,7 +48,7 @@ export async function runModelCommand(
   machine: ModelMachine,
   procedure: (run: ProcedureRun) => Promise<unknown>,
   interruption: Interruption | null = null,
-  onChange: () => void = () => {},
+  onChange: (method: string) => void = () => {},
 ): Promise<CommandOutcome> {
   const { world, ip } = machine
   const process = machine.spawn()
@@ -74,7 +75,7 @@ export async function runModelCommand(
     if (!isRead) world.trace(ip, () => `call ${index}: ${text}`)
     if (index === interruption?.call) await strike(interruption, text)
     if (!isRead) {
-      onChange()
+      onChange(name)
       await sleep(timers, world.between(...CHANGE_MS))
     }
     return process.whileAlive(call)

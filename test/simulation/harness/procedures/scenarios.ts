@@ -24,6 +24,9 @@ export interface ProcedureScenario {
   readonly otherCount: number
   /** Whether the command has `--address`, with a new port. */
   readonly moves?: boolean
+  /** How long memcached takes to list its keys. */
+  readonly listingMs?: number
+  readonly lacksFirewall?: boolean
   readonly obstacles?: readonly Obstacle[]
 }
 
@@ -33,6 +36,18 @@ const ROWS = {
     from: 'memcached',
     otherCount: 0,
     obstacles: ['the socket', 'the service'],
+  },
+  'takeover of a large cache': {
+    procedure: 'takeover',
+    from: 'memcached',
+    otherCount: 0,
+    listingMs: 700,
+  },
+  'takeover without nftables': {
+    procedure: 'takeover',
+    from: 'memcached',
+    otherCount: 0,
+    lacksFirewall: true,
   },
   'undo of a standalone server': {
     procedure: 'undo',

@@ -32,11 +32,13 @@ import {
 } from './goals.ts'
 import { NEW_PEER_PORT, OBSTACLES, type Obstacle, type ProcedureScenario } from './scenarios.ts'
 import { bootScenario, procedureNamed } from './setup.ts'
-import { MachineUsers, type TimeSpan } from './users.ts'
+import { type LossWindow, MachineUsers } from './users.ts'
 
 /** Requests cost most of a run's time, so users come at this share of the changes, and seldom otherwise. */
 const VISIT_RATIO = 0.25
 const VISIT_MS = 500
+/** Just before a switch, users come this often, so that some meet each step of the switch. */
+const RUSH = { visitCount: 40, everyMs: 4 } as const
 /** The time and the users between two commands. */
 const OPERATOR_MS = 150
 const OPERATOR_VISITS = 4
@@ -63,7 +65,7 @@ export class ProcedureTrial {
   readonly #witnessUsers: MachineUsers
   readonly #goal: Goal
   /** The times for which the commands have said that writes may be lost. */
-  readonly #windows: TimeSpan[] = []
+  readonly #windows: LossWindow[] = []
   /** When a boot has last started an empty memcached. */
   #emptiedMs = 0
 
@@ -96,6 +98,8 @@ export class ProcedureTrial {
         machines.filter(({ ip }) => (ip === leader?.sip) === (scenario.from === 'leader')),
       )
     }
+    machine.listingMs = scenario.listingMs ?? 0
+    machine.firewall.isInstalled = !scenario.lacksFirewall
     // A join would stop a server that is still starting, instead of renewing its key.
     if (scenario.from === 'outdated key')
       await completeIn(world, 'a start', () => machine.manager.start(SERVICE))
@@ -211,16 +215,27 @@ export class ProcedureTrial {
     const address = this.#scenario.moves
       ? { sip: this.#machine.ip, sport: NEW_PEER_PORT }
       : undefined
+    let hasRushed = false
     const outcome = await runModelCommand(
       this.#machine,
       procedureNamed(name, this.#witness, address),
       interruption,
-      () => {
+      (call) => {
         if (this.#world.chance(VISIT_RATIO)) this.#visit()
+        if (hasRushed || call !== (name === 'undo' ? 'syncUnits' : 'holdPorts')) return
+        hasRushed = true
+        for (let count = 0; count < RUSH.visitCount; count++)
+          this.#world.after(count * RUSH.everyMs, () => this.#visit())
       },
     )
-    for (const [, from = '', to = ''] of outcome.output.matchAll(/Writes from (\S+) to (\S+) /g))
-      this.#windows.push([Date.parse(from), Date.parse(to)])
+    const reports = outcome.output.matchAll(/(Writes|New keys) from (\S+) to (\S+) /g)
+    // Only the last resort of a rollback, into a memcached that serves, has a window on every machine.
+    const mayUndo = this.#scenario.lacksFirewall || outcome.output.includes('has started empty')
+    for (const [line, what, from = '', to = ''] of reports) {
+      const isOfLogins = what === 'New keys'
+      if (!isOfLogins && !mayUndo) fail('no logout is undone', line)
+      this.#windows.push({ span: [Date.parse(from), Date.parse(to)], isOfLogins })
+    }
     return outcome
   }
 
@@ -230,9 +245,13 @@ export class ProcedureTrial {
       return
     await this.#awaitServing(this.#users, 'the port serves after a failure')
     // The rerun reports the window of an unfinished procedure.
-    const { lossFromMs, lossToMs = this.#users.wallMs } =
-      (await readJournal(this.#machine.files)) ?? {}
-    const pending: TimeSpan[] = lossFromMs === undefined ? [] : [[lossFromMs, lossToMs]]
+    const journal = await readJournal(this.#machine.files)
+    const { lossFromMs = Infinity, unlistedFromMs = Infinity } = journal ?? {}
+    const toMs = journal?.lossToMs ?? this.#users.wallMs
+    const pending: LossWindow[] = [
+      { span: [lossFromMs, toMs], isOfLogins: false },
+      { span: [unlistedFromMs, toMs], isOfLogins: true },
+    ]
     await completeIn(this.#world, 'a check', () =>
       this.#users.check(this.#users, [...this.#windows, ...pending], this.#emptiedMs),
     )

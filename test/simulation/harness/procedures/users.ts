@@ -14,7 +14,13 @@ const FIRST_LOGINS = 6
 const UNSYNCED_MS = 100
 
 /** In Unix milliseconds. */
-export type TimeSpan = readonly [fromMs: number, toMs: number]
+type TimeSpan = readonly [fromMs: number, toMs: number]
+
+export interface LossWindow {
+  readonly span: TimeSpan
+  /** Whether only logins may be lost. */
+  readonly isOfLogins: boolean
+}
 
 /** The last write of a session. */
 interface Write {
@@ -102,7 +108,7 @@ export class MachineUsers {
    */
   async check(
     reader: MachineUsers,
-    windows: readonly TimeSpan[] = [],
+    windows: readonly LossWindow[] = [],
     emptiedMs = 0,
   ): Promise<void> {
     const sessions = [...this.#sessions]
@@ -114,7 +120,10 @@ export class MachineUsers {
       } = write
       const isExcused =
         (isLogin && startMs < emptiedMs) ||
-        windows.some(([fromMs, toMs]) => endMs >= fromMs && startMs <= toMs)
+        windows.some(
+          ({ span: [fromMs, toMs], isOfLogins }) =>
+            (isLogin || !isOfLogins) && endMs >= fromMs && startMs <= toMs,
+        )
       if (
         isExcused ||
         this.#sessions.get(key) !== write ||

@@ -112,6 +112,23 @@ export const HOST_CONTRACT: readonly ContractCase[] = [
     },
   },
   {
+    title: 'a hold spares the given connections, and ends by itself or when it is released',
+    async check(host, run) {
+      const peer = run.memcachedAt(PORT)
+      const hold = { listeners: [PORT], exempt: await peer.openLinks() }
+      ok(await host.canHoldPorts([PORT]))
+      await host.holdPorts({ ...hold, forMs: WAIT_MS })
+      equal(await askPort(host, 300), 'timeout')
+      await peer.list([''], () => {})
+      equal((await peer.facts()).itemCount, 0)
+      await host.releasePorts()
+      await host.releasePorts()
+      equal(await askPort(host), 'MN')
+      await host.holdPorts({ ...hold, forMs: 500 })
+      equal(await askPort(host), 'MN')
+    },
+  },
+  {
     title:
       'a drop-in counts from the reload, a condition skips a start, and memcached restarts warm',
     async check(host, run) {

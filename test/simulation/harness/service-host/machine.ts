@@ -36,6 +36,7 @@ import { ROOT } from '../../../support/root.ts'
 import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
 import { ModelFiles } from './file-system.ts'
+import { ModelFirewall } from './firewall.ts'
 import { runMemcachedProgram } from './memcached-program.ts'
 import { ObservedServer } from './observed-server.ts'
 import { ModelProcess } from './process.ts'
@@ -63,6 +64,9 @@ export class ModelMachine {
   /** The process that has taken each lock and each port. */
   readonly holders = new Map<string, ModelProcess>()
   readonly server = new ObservedServer(this)
+  readonly firewall = new ModelFirewall()
+  /** How long memcached takes to list its keys. */
+  listingMs = 0
   files: ModelFiles
   manager: ModelManager
   enabled: Set<string>
@@ -117,6 +121,7 @@ export class ModelMachine {
 
   #boot(): ModelManager {
     this.files.disk.moveDirectory('/run', null)
+    this.firewall.release()
     return new ModelManager(this, async (launch) => {
       if (launch.command[0] === WRAPPER) return runMemcachedProgram(launch)
       return launch.command[1] === 'serve' ? runServeProgram(launch) : () => launch.process.exit()
@@ -147,6 +152,7 @@ export class ModelMachine {
       ...this.networkOf(caller.io),
       ...this.#hostFiles(),
       ...this.#hostUnits(caller),
+      ...this.firewall.of(caller),
       memoryBytes: 4_096 * MIB,
       async userIds(name) {
         const id = ['root', 'memcache', 'raftcached'].indexOf(name)

@@ -33,7 +33,14 @@ export async function runMemcachedProgram({
   const items = new Map<string, Item>(isWarm ? JSON.parse(files.textOf(`${memoryFile}`) ?? '') : [])
   await files.remove(metaFile)
   const memcached = new Memcached(io, options, items)
-  const accept = (stream: Stream): void => memcached.accept(stream)
+  const accept = (stream: Stream): void => {
+    const onData = memcached.serve(stream, path ? 0 : process.machine.listingMs)
+    stream.handle({
+      onData: path ? onData : process.machine.firewall.filter(process, stream, onData),
+      onEnd: () => stream.destroy(),
+      onClose: () => {},
+    })
+  }
   if (path) await io.network.listenAtFile({ path, mode: 0o700 }, accept)
   else await io.network.listen({ host, port: Number(port) }, accept)
   return (signal) => {
@@ -51,6 +58,7 @@ class Memcached {
   readonly #items: Map<string, Item>
   readonly #startS: number
   #lastUnique: number
+  #deleteCount = 0
 
   constructor(io: Io, options: Options, items: Map<string, Item>) {
     this.#io = io
@@ -64,10 +72,11 @@ class Memcached {
     return Math.floor(this.#io.clock.wallMs() / 1_000)
   }
 
-  /** No value may contain a line break. */
-  accept(stream: Stream): void {
+  /** No value may contain a line break. @returns the handler of the stream's data. */
+  serve(stream: Stream, listingMs: number): (chunk: Buffer) => void {
     let rest = ''
-    const onData = (chunk: Buffer): void => {
+    return (chunk) => {
+      const isSlow = listingMs > 0 && (rest + chunk).includes('metadump')
       const lines = (rest + chunk.toString('latin1')).split('\r\n')
       const replies: string[] = []
       for (;;) {
@@ -77,9 +86,11 @@ class Memcached {
         replies.push(...this.#answer(request.split(' '), value))
       }
       rest = lines.join('\r\n')
-      if (replies.length > 0) stream.write(`${replies.join('\r\n')}\r\n`)
+      if (replies.length === 0) return
+      const reply = (): void => void stream.write(`${replies.join('\r\n')}\r\n`)
+      if (isSlow) this.#io.timers.after(listingMs, reply)
+      else reply()
     }
-    stream.handle({ onData, onEnd: () => stream.destroy(), onClose: () => {} })
   }
 
   #answer([verb, key = '', ...flags]: readonly string[], value: string): string[] {
@@ -118,6 +129,7 @@ class Memcached {
     if (item && flags.M === 'E') return [`NS${opaque}`]
     if (verb === 'md') {
       this.#items.delete(key)
+      this.#deleteCount++
       return [`HD${opaque}`]
     }
     const expiresS = Number(flags.T) > 0 ? this.#nowS + Number(flags.T) : -1
@@ -155,6 +167,7 @@ class Memcached {
       curr_items: this.#items.size,
       evictions: 0,
       cmd_flush: 0,
+      delete_hits: this.#deleteCount,
     }
   }
 }

@@ -11,6 +11,7 @@ import {
   sleep,
 } from '../../../../src/io/io.ts'
 import { Host } from '../environment/host.ts'
+import type { SimStream } from '../environment/network.ts'
 import type { ModelMachine } from './machine.ts'
 
 const SYNC_MS = 1
@@ -45,6 +46,10 @@ export class ModelProcess {
 
   get isAlive(): boolean {
     return this.#host.isUp
+  }
+
+  owns(stream: SimStream): boolean {
+    return stream.host === this.#host
   }
 
   onExit(listener: (status: number) => void): void {

@@ -211,6 +211,7 @@ export class ModelManager {
       const [first = '', ...rest] = words
       const dateFile = /date \+%%s%%3N >([^']+)/.exec(line)?.[1]
       if (dateFile) await host.writeFile(dateFile, `${Math.ceil(io.clock.wallMs())}`)
+      else if (line.includes('nft ')) await host.releasePorts()
       else if (program === 'rm') for (const path of words) await host.remove(path)
       else if (first === 'stop') await host.stop(rest.join())
       else if (first === 'enable') await host.enable(...rest)

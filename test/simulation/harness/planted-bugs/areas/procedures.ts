@@ -54,6 +54,12 @@ export const PROCEDURE_BUGS: Bugs = {
       'target, selection: { ...selection, includes: () => false } }',
     ],
   },
+  'memcached-not-held': {
+    what: 'memcached acknowledges logouts after the last pass',
+    plan: ['procedures', 'takeover of a large cache'],
+    trips: 'no logout is undone',
+    edit: ['procedures/holds/memcached.js', 'forMs: MEMCACHED_STOP_MS', 'forMs: 0'],
+  },
   'takeover-hangs': {
     what: 'a takeover never ends',
     plan: ['procedures', 'takeover'],
