@@ -12,6 +12,8 @@ import { LossyOutput } from './lossy-output.ts'
 const PRIORITIES = { fatal: 2, error: 3, warn: 4, info: 6, debug: 7, trace: 7 } as const
 const HEALTH_MS = 5_000
 const NOTIFY_AGAIN_MS = 1_000
+/** Each waits for 5 s, and the unit allows an hour for a start. */
+const NOTIFY_ATTEMPTS_MAX = 600
 
 export type LogLevel = keyof typeof PRIORITIES
 
@@ -51,13 +53,15 @@ export function reportReady(): void {
 }
 
 /** Node.js has no Unix datagram sockets, so systemd's own program sends the notification. */
-export function notifySystemd(): void {
+export function notifySystemd(attemptsLeft = NOTIFY_ATTEMPTS_MAX): void {
   if (!process.env.NOTIFY_SOCKET) return
   execFile('systemd-notify', ['--ready'], (error) => {
-    // systemctl kill reaches every process of the unit, and the start would never end.
-    if (error?.signal) setTimeout(notifySystemd, NOTIFY_AGAIN_MS).unref()
-    else if (error)
-      printError(`systemd-notify has failed (${error.code}): use Type=exec in the unit\n`)
+    if (!error) return
+    // The program gives up on a busy systemd, which then ignores the message. systemctl kill ends it too.
+    const hasRun = typeof error.code !== 'string'
+    if (hasRun && attemptsLeft > 1)
+      setTimeout(notifySystemd, NOTIFY_AGAIN_MS, attemptsLeft - 1).unref()
+    else printError(`systemd-notify has failed (${error.code}): use Type=exec in the unit\n`)
   })
 }
 
