@@ -383,6 +383,10 @@ function* connections({
 function items({ counts }: Stats, { itemCount, itemBytes, removals }: ServerFacts): Line[] {
   if (itemCount === 0) return []
   const zeros = [
+    'number_hot',
+    'number_warm',
+    'age_hot',
+    'age_warm',
     'evicted_nonzero',
     'evicted_time',
     'tailrepairs',
@@ -401,6 +405,7 @@ function items({ counts }: Stats, { itemCount, itemBytes, removals }: ServerFact
   ]
   const lines: Line[] = [
     ['number', itemCount],
+    ['number_cold', itemCount],
     ['age', 0],
     ['mem_requested', itemBytes],
     ['evicted', removals?.evicted ?? 0],

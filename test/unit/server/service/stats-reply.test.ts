@@ -189,6 +189,9 @@ describe('stats settings', () => {
 
 test('stats items and slabs, with items and without', () => {
   expect(listOf(reply('items')).get('items:1:number')).toBe('3')
+  // The monitor mtop rejects a reply that lacks any of these.
+  const lru = ['number_hot', 'number_warm', 'number_cold', 'age_hot', 'age_warm']
+  expect(lru.map((name) => listOf(reply('items')).get(`items:1:${name}`)).join()).toBe('0,0,3,0,0')
   expect(listOf(reply('slabs')).get('active_slabs')).toBe('1')
   expect(reply('items', { itemCount: 0 })).toBe('END\r\n')
   expect(listOf(reply('slabs', { itemCount: 0 })).get('active_slabs')).toBe('0')
