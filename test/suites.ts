@@ -78,7 +78,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   ],
   proxy: ['simulation/proxy/failover', 'simulation/proxy/identity', 'e2e/proxy'],
   protocols: ['integration/protocol/memcached/text', 'e2e/memcached-tool'],
-  http: ['e2e/http/history', 'e2e/metrics'],
+  http: ['e2e/http/default-keys', 'e2e/http/history', 'e2e/metrics'],
   security: ['e2e/auth/newcomer', 'integration/auth/tls', 'e2e/proxy-audit'],
   operation: [
     'e2e/serve',

@@ -16,6 +16,7 @@ import {
 } from '../../src/protocol/cluster/eviction-settings.ts'
 import { textOf } from '../../src/protocol/latin1.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
+import { withoutIds } from '../../src/protocol/programs/hidden-ids.ts'
 import { counted, shellWord } from '../../src/protocol/words.ts'
 import { type Copied, Copy, retrying } from '../../src/transfer/memcached/copy.ts'
 import type { PassResult } from '../../src/transfer/memcached/pass.ts'
@@ -219,7 +220,7 @@ function printCopied(
       `${counted(sparedCount, 'key')} spared: gone from ${from} during evictions, but touched in ${target.name}`,
     )
   if (refusal) {
-    const what = `${target.name} refused ${counted(refusedCount, 'item')}, such as ${textOf(refusal.key)} (${refusal.why})`
+    const what = `${target.name} refused ${counted(refusedCount, 'item')}, such as ${textOf(withoutIds(refusal.key))} (${refusal.why})`
     throw new StoreError(
       'noRoom',
       `the copy is incomplete: ${what}; remove the cause, and run the same command to resume`,

@@ -25,7 +25,9 @@ export interface ServerProcess {
   readonly command: 'serve' | 'addsrv'
   readonly logger: EventLog
   readonly setup: Omit<ServerSetup, 'io' | 'logger' | 'onLeave' | 'onFailure'>
-  readonly http: Pick<ServerParts, 'pageFiles' | 'isPrivate'> & { readonly host: string }
+  readonly http: Pick<ServerParts, 'pageFiles' | 'isPrivate' | 'whyNoKeys'> & {
+    readonly host: string
+  }
   /** Logged when the server has been removed from its cluster. */
   readonly removedMessage: string
   /** Given if a service manager holds the sockets. */

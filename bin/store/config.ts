@@ -89,10 +89,10 @@ Settings apply to all servers, and persist across restarts.
 
   keep       The prefixes of the kept keys, such as sessions; or none.
   keep-id    The forms of further kept keys; or none. They are printed with keep. A form is an
-             optional prefix and {ALPHABET:LENGTH}, as in laravel_cache:{alnum:40}. The
-             alphabets are hex, base32 (0-9, a-v), alnum, base64url, php64 (alnum, comma and
-             hyphen), and tomcat (hex in capitals, with any route). From 32 characters on, the
-             wider alphabets match no hexadecimal digest.
+             optional prefix and {ALPHABET:LENGTH}, {ALPHABET:MIN-MAX} or {uuid}, as in
+             laravel_cache:{alnum:40}. The alphabets are digits, hex, base32 (0-9, a-v), alnum,
+             base64url, php64 (alnum, comma and hyphen), and tomcat (hex in capitals, with any
+             route). From 32 characters on, the wider alphabets match no hexadecimal digest.
   except     Prefixes within those of keep that are cache nevertheless; or none.
   except-suffix
              The same by the end of the key, such as :lock; or none.

@@ -27,7 +27,7 @@ import { loadLogger, throwOf } from '../lib/service.ts'
 const DONE =
   'Done. The previous data is kept beside the new data. Start this server with the same --data.'
 const AFTER_START: Advice = {
-  token: advise`It accepts writes at once: add machines with ${subcommand('invite')} and ${subcommand('join', 'TOKEN')}.\nIf the servers have a list of peers instead, empty servers join by themselves.`,
+  token: advise`It accepts writes at once: add machines with ${subcommand('invite')} and ${subcommand('join')}.\nIf the servers have a list of peers instead, empty servers join by themselves.`,
   dedicated: 'Writes are accepted once a second server has started with an empty directory.',
   otherwise:
     'It accepts writes at once, unless it has a load balancer: then it needs a second server.',

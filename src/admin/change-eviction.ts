@@ -53,6 +53,9 @@ export async function changeEviction(
             : `the servers are too old for --${how}: give the whole list instead`,
         )
       }
+      // The caller has checked the forms, so only a leader of 0.9.0 can reject them.
+      if (lines[0]?.includes('is not the form of a key'))
+        throw new RefusedError('the servers are too old for this form: upgrade all of them first')
       replyCount++
       version = lines[0]?.split(' ')[1] ?? ''
       return whyNotDone(lines)

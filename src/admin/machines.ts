@@ -72,7 +72,7 @@ export function describeTolerance(status: ClusterStatus): string {
   const unfit = unfitAmong(members, observation)
   const dead = unfit.find(({ cause }) => cause === 'unresponsive')?.member
   if (dead) {
-    const replace = dead.voter ? ' replace it with raftcached join TOKEN on a new machine,' : ''
+    const replace = dead.voter ? ' replace it with raftcached join on a new machine,' : ''
     return `${tolerance}\nNext: start ${dead.sip}, which does not answer,${replace} or run raftcached remove ${dead.id}`
   }
   if (unfit[0]) {
@@ -85,7 +85,7 @@ export function describeTolerance(status: ClusterStatus): string {
     members.length === 2 && voters.length === 1
       ? `\nDo not reboot ${voters[0]?.sip}: the other machine serves nothing without it.`
       : ''
-  return `${tolerance}${reboot}\nNext: run sudo raftcached join TOKEN on ${counted(3 - members.length, 'more machine')}.`
+  return `${tolerance}${reboot}\nNext: run sudo raftcached join on ${counted(3 - members.length, 'more machine')}, and paste the token there.`
 }
 
 function describeSurvival(mayFail: number): string {

@@ -66,7 +66,7 @@ const ADD_MEMORY: Advice = {
 }
 const ADD_MACHINE: Advice = {
   peers: 'Start every server that --peers lists. If they are running, read their logs.',
-  otherwise: advise`Run ${subcommand('join', 'TOKEN')} on a new machine; ${subcommand('invite')} prints the token.`,
+  otherwise: advise`Run ${subcommand('join')} on a new machine, and paste the token that ${subcommand('invite')} prints.`,
 }
 const KEEP_ALL = advise`To keep them all, raise ${MEMORY_OPTION}, or give sessions a shorter lifetime.`
 const ADD_DISK = 'Free space on the disk, or delete keys.'

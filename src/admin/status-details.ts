@@ -28,7 +28,7 @@ interface Column {
 const ADDRESS_CHARACTERS_MIN = 12
 
 const AFTER_RENUMBERING =
-  'If all addresses have changed, run raftcached invite on one machine, and raftcached join TOKEN on the others.'
+  'If all addresses have changed, run raftcached invite on one machine, and raftcached join on the others.'
 
 /** @returns the lines of each block. */
 export function detailBlocks(overview: Overview, look: ScreenOptions): string[][] {

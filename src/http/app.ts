@@ -16,7 +16,7 @@ import type { Server } from '../server/server.ts'
 import type { ClientStore } from '../server/service/client-store.ts'
 import type { ItemLists } from '../server/service/dump-reply.ts'
 import type { HttpCall } from './call.ts'
-import { unlessRefused } from './closed.ts'
+import { denying, unlessRefused } from './closed.ts'
 import type { PageFiles } from './dashboard/files.ts'
 import { httpOf, seenFrom } from './dashboard/origins.ts'
 import { pageOfBalancer, pageOfServer } from './dashboard/routes.ts'
@@ -65,6 +65,8 @@ export interface ServerParts extends Parts {
   readonly clientMemoryBytes: number | undefined
   /** Whether HTTP is not served at the server's advertised address. */
   readonly isPrivate?: boolean
+  /** Why no route offers keys, values or watches; absent if they do. */
+  readonly whyNoKeys?: string | undefined
 }
 
 /** Starts HTTP for a server, and stops the server if that fails. */
@@ -165,6 +167,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
     origins: (asked) => page.origins(parts.flags.httpHost ?? [], asked),
     routes: unlessRefused(
       serverRoutes({
+        whyNoKeys: parts.whyNoKeys,
         store: gateway,
         watchers,
         lists: () => gateway.lists,
@@ -180,7 +183,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
   }
 }
 
-export interface ServerRoutesOptions {
+export interface ServerRoutesOptions extends Pick<ServerParts, 'whyNoKeys'> {
   readonly store: ClientStore
   readonly watchers: Watchers
   readonly lists: () => ItemLists
@@ -193,11 +196,14 @@ export interface ServerRoutesOptions {
 }
 
 export function serverRoutes(options: ServerRoutesOptions): HttpRoute[] {
-  const { store, watchers, lists, io, unixMs, status, events, metrics } = options
-  return [
+  const { store, watchers, lists, io, unixMs, status, events, metrics, whyNoKeys } = options
+  const ofKeys = [
     ...keyRoutes({ store, watchers, unixMs, wallMs: () => io.clock.wallMs() }),
     keyListRoute({ store, lists, ...io }),
     watchRoute(watchers, io.timers),
+  ]
+  return [
+    ...(whyNoKeys === undefined ? ofKeys : ofKeys.map((route) => denying(route, whyNoKeys))),
     statusRoute(status),
     eventRoute(events),
     metricsRoute(metrics),

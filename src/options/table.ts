@@ -496,7 +496,7 @@ const OPTIONS = {
   // HTTP
   hip: {
     flags: '--hip <host>',
-    help: 'address for HTTP and the web page',
+    help: 'address for HTTP and the web page, which then offer the keys too',
     parse: parseHost,
     default: LOOPBACK,
     group: 'http',
@@ -510,7 +510,7 @@ const OPTIONS = {
     commands: LISTENERS,
     variants: {
       serve: {
-        help: 'port for HTTP; 0 disables HTTP (default: the TCP port plus 1000; none with -s)',
+        help: 'port for HTTP, which then offers the keys too; 0 disables HTTP (default: the TCP port plus 1000; none with -s)',
       },
       up: {
         help: "first server's port for HTTP; 0 disables HTTP for all members (default: --cport plus 1000)",

@@ -18,7 +18,7 @@ import { topicCards } from './topics.ts'
 import { type Tree, tag } from './tree.ts'
 import { setUpUsage } from './usage.ts'
 import { ClusterPoller } from './watch.ts'
-import { timeText } from './words.ts'
+import { sentence as asSentence, timeText } from './words.ts'
 
 const MARKS = { well: '✓', warn: '!', down: '✕', unknown: '?' }
 
@@ -124,6 +124,8 @@ function drawCluster(snapshot: PageSnapshot): void {
   draw('servers', serversTable(snapshot, period))
   draw('requests', requestsChart(snapshot.requests, period))
   draw('cache', cacheFigures(snapshot.cache))
+  for (const id of ['prefix', 'find-keys']) show(id, !access.whyNoKeys)
+  if (access.whyNoKeys) draw('key-note', asSentence(access.whyNoKeys))
   show('new-key', whyOnlyReading(access) === null)
   draw('shards', shardsMap(snapshot))
   for (const id of ['cache', 'figures']) show(id, access.right !== 'login')

@@ -58,6 +58,8 @@ export interface CacheFigures {
 
 /** The caller's permissions. */
 export interface PagePermissions {
+  /** Present if this server offers no keys over HTTP. */
+  readonly whyNoKeys?: string
   /**
    * The user's role, or `noUsers` if logins are disabled. A load balancer reports `login` if the
    * servers have users, and `unknown` if no server is reachable.

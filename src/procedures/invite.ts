@@ -229,7 +229,7 @@ async function currentInvitation(
   await save(token).catch(() => {})
   const summary = status
     ? describeTolerance(status)
-    : 'The cluster has no majority, so no new machine can join now.\nNext: run raftcached status; if all addresses have changed, run raftcached join TOKEN on the other members, or save the token in their --cluster files'
+    : 'The cluster has no majority, so no new machine can join now.\nNext: run raftcached status; if all addresses have changed, run raftcached join on the other members, or save the token in their --cluster files'
   return { token, summary }
 }
 

@@ -12,7 +12,7 @@ export function describeStoppedService(
   failure: string | null = null,
 ): string | null {
   if (marks.isRemoved) {
-    return 'this machine is no longer in its cluster: to add it again, run sudo raftcached join TOKEN; raftcached invite on a member prints the token'
+    return 'this machine is no longer in its cluster: to add it again, run sudo raftcached join, and paste the token that raftcached invite prints on a member'
   }
   if (!isEnabled) return null
   const refusal = describeRefusal(marks, DATA_DIRECTORY)

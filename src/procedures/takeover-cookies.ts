@@ -7,9 +7,11 @@ import {
   describeFound,
   describeNotFound,
   GIVE_A_PREFIX,
+  isDispensable,
   isSafe,
+  settledUnder,
 } from '../transfer/cookie/report.ts'
-import { entryOf, type FoundSession, findSessions } from '../transfer/cookie/search.ts'
+import { type FoundSession, findSessions } from '../transfer/cookie/search.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
 import type { GroupVerdict } from '../transfer/memcached/fates.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
@@ -42,12 +44,14 @@ export async function askCookies(
   while (typed !== '') {
     const cookie = new Cookie(typed)
     operator.note('Examining all keys')
-    const sessions = await retrying(io, [memcached], () => findSessions(memcached, cookie))
+    const sessions = await retrying(io, [memcached], () =>
+      findSessions(memcached, cookie, settledUnder(recommendation.lists)),
+    )
     if (sessions.length === 0) for (const line of describeNotFound(cookie)) operator.say(line)
     for (const session of sessions) {
       operator.say(describeFound(session))
       const verdict = isOpen(session, recommendation) ? await askAbout(operator, session) : null
-      const entry = verdict === 'sessions' && entryOf(session)
+      const entry = verdict === 'sessions' && (session.known ?? session.entry)
       if (entry) entries.push(entry)
       answers.set(session, entry ? null : verdict)
     }
@@ -57,20 +61,20 @@ export async function askCookies(
 }
 
 function isOpen(session: FoundSession, recommendation: Recommendation): boolean {
-  const { role, known } = session
-  if (role === 'companion' || (known && !needsKeeping(known))) return false
-  return !isSafe(session, { ...recommendation, isCacheMode: true })
+  const modes = { ...recommendation, isCacheMode: true }
+  if (session.known && !needsKeeping(session.known)) return false
+  return !isDispensable(session, modes) && !isSafe(session, modes)
 }
 
 /** The cookie has shown that one key is a session, but not that all keys like it are. */
 async function askAbout(operator: Operator, session: FoundSession): Promise<GroupVerdict> {
   const { role, known, entry } = session
   for (const line of describeEntry(session)) operator.say(line)
-  if (!known && !entry) return 'both'
+  if (!entry) return 'both'
   if (known && !known.form) return 'sessions'
   const verdict = await operator.choose(
     QUESTION,
-    role === 'session' && !entry?.isShared && !entry?.missedCount
+    role === 'session' && !entry.isShared && !entry.missedCount
       ? ['sessions', 'cache', 'both', 'unsure']
       : ['unsure', 'sessions', 'cache', 'both'],
   )

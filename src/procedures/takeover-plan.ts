@@ -3,6 +3,7 @@
 import { addressText } from '../io/io.ts'
 import { listenerText } from '../io/listen-points.ts'
 import type { ServiceHost } from '../io/service-host.ts'
+import { offersKeysOverHttp } from '../options/http-keys.ts'
 import type { TypedLists } from '../options/prefixes.ts'
 import { prefixWarnings, wordsWithPrefixes } from '../options/prefixes.ts'
 import { variableOf } from '../options/table.ts'
@@ -118,10 +119,11 @@ export async function planTakeover(
     throw new Error(
       'the cookie does not show that your sessions would be kept: run the command without --yes, or name the sessions with --keep instead of --cookie',
     )
+  const given = await serviceOverrides(host)
   const http = httpAddressOf(listeners, options)
   if (http)
     say(
-      `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and access to all keys. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
+      `raftcached also opens an HTTP port, ${addressText(http)}, with a web page and ${offersKeysOverHttp(given) ? 'access to all keys' : 'metrics'}. RAFTCACHED_HPORT=0 in ${ENVIRONMENT_FILE} closes it.`,
     )
   const software = [
     ...softwareIn(found.prefixes),

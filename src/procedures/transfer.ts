@@ -4,6 +4,7 @@ import { dirname } from 'node:path'
 import type { Io } from '../io/io.ts'
 import { listsIn } from '../protocol/cluster/eviction-settings.ts'
 import { textOf } from '../protocol/latin1.ts'
+import { withoutIds } from '../protocol/programs/hidden-ids.ts'
 import { counted } from '../protocol/words.ts'
 import { Copy, retrying } from '../transfer/memcached/copy.ts'
 import type { PassScope } from '../transfer/memcached/pass.ts'
@@ -155,7 +156,7 @@ export class Transfer {
     if (!refusal) return { scope, startMs, durationMs: this.#io.clock.wallMs() - startMs }
     const what = `${this.#target.name} has refused ${counted(refusedCount, 'item')}`
     const advice = refusal.why.includes('out of memory') ? `: ${this.#memoryAdvice}` : ''
-    throw new Error(`${what}, such as ${textOf(refusal.key)} (${refusal.why})${advice}`)
+    throw new Error(`${what}, such as ${textOf(withoutIds(refusal.key))} (${refusal.why})${advice}`)
   }
 }
 

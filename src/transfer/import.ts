@@ -8,10 +8,12 @@
  * every CHECKPOINT_MS and at the end, records the last line up to which everything is stored. The
  * same command resumes from there, and stores any later lines again.
  */
+
 import { crc32 } from 'node:zlib'
 import { explain } from '../admin/explain.ts'
 import type { Disk, DiskFile, Io } from '../io/io.ts'
 import { decodeUtf8 } from '../protocol/latin1.ts'
+import { withoutIds } from '../protocol/programs/hidden-ids.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
 import { FileError, InterruptedError } from './errors.ts'
 import { parseItemLine, type TransferItem } from './item-line.ts'
@@ -210,7 +212,9 @@ class Import {
     return this.#sender.send(item, pending.where, async (options) => {
       const { client, path, onWarning } = this.#task
       if (!(await overwrite(client, item, options))) {
-        onWarning(`${path}: ${pending.where}: skipped, because ${item.key} is a held lock`)
+        onWarning(
+          `${path}: ${pending.where}: skipped, because ${withoutIds(item.key)} is a held lock`,
+        )
       }
       this.#finish(pending)
     })

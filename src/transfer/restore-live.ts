@@ -13,6 +13,7 @@ import type { Io } from '../io/io.ts'
 import { readOnlyDisk } from '../io/read-only-disk.ts'
 import { bytesOf } from '../protocol/latin1.ts'
 import { printableKey } from '../protocol/printable.ts'
+import { withoutIds } from '../protocol/programs/hidden-ids.ts'
 import { type OnItem, readKeystore, wallTimeOf } from '../server/keystore/keystore-file.ts'
 import type { TransferItem } from './item-line.ts'
 import { occupantOf, overwrite, type TransferClient } from './overwrite.ts'
@@ -96,7 +97,7 @@ export async function restoreLive(task: LiveRestore): Promise<LiveCounts> {
     for (const item of batch.splice(0)) {
       while (!sender.hasRoomFor(item) && !sender.isEnding) await sender.change()
       if (sender.isEnding) throw new Error('the restore has failed') // `run` returns the cause
-      void sender.send(item, `key ${item.key}`, async (options) => {
+      void sender.send(item, `key ${withoutIds(item.key)}`, async (options) => {
         const outcome = await restoreItem(task, item, options).catch(asOversized)
         if (outcome === 'restored' || outcome === 'existing') counts[outcome]++
         else skip(outcome, keyBytes(item.key))

@@ -42,7 +42,7 @@ test('the proposed entry keeps the sessions through a flush and a crash', async 
   ])
   expect(check(`${digestsUnder('', 16, 1)}`)).toMatchObject({
     status: 1,
-    stdout: expect.stringContaining('No key of a session has'),
+    stdout: expect.stringMatching(/No key of a session has.*A scan of all keys/s),
   })
   expect([before, after].flatMap(({ output }) => output).join()).not.toContain(sessions[0])
 })

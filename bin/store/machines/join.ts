@@ -33,13 +33,13 @@ export function register(program: Command): void {
     .addHelpText(
       'after',
       `
-Get the token from raftcached invite on a member. Without the argument, or with -, it is read from
-standard input, which keeps it out of the shell's history and the log of sudo.
+Get the token from raftcached invite on a member, and paste it when asked, or give it on standard
+input. As an argument, it is visible to all local users, and stays in the log of sudo.
 The command first tests the network and the settings, and changes nothing if a test fails. If it is
 interrupted, run it again. Without systemd, use raftcached serve --cluster instead.
 
 Examples:
-  sudo raftcached join TOKEN
+  sudo raftcached join
   ssh web1 sudo raftcached invite | sudo raftcached join`,
     )
     .action(async (text: string | undefined, flags: JoinFlags) => {

@@ -1,7 +1,9 @@
 /** Runs `raftcached restore --live`, and shows its progress and result. */
+
 import { stat } from 'node:fs/promises'
 import type { Client } from '../../../src/client/api.ts'
 import type { Inspector } from '../../../src/client/inspect.ts'
+import { withoutIds } from '../../../src/protocol/programs/hidden-ids.ts'
 import { counted } from '../../../src/protocol/words.ts'
 import {
   type LiveCounts,
@@ -67,7 +69,7 @@ export function runLiveRestore(named: string, flags: LiveFlags): Promise<void> {
             if (what === 'create' || what === 'overwrite') return out.line(`would ${what} ${key}`)
             if (what === 'unsupported' && ++unsupportedCount > UNSUPPORTED_NAMED_MAX) return
             progress.clear()
-            printProgress(`skipping the key ${key}: ${SKIP_REASONS[what]}`)
+            printProgress(`skipping the key ${withoutIds(key)}: ${SKIP_REASONS[what]}`)
           },
         }).finally(() => progress.clear())
         out.line(describe(counts, isDryRun))

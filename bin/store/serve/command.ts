@@ -12,6 +12,8 @@ import {
 import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
 import { idOf } from '../../../src/io/run-program.ts'
 import { socketAddress } from '../../../src/io/unix-address.ts'
+import { PORT_STEP } from '../../../src/options/defaults.ts'
+import { noKeysAt, offersKeysOverHttp } from '../../../src/options/http-keys.ts'
 import { idleTimeoutS, ignoredOptions, tcpAddresses } from '../../../src/options/memcached.ts'
 import { watchTls, watchUsers } from '../../lib/credentials/security.ts'
 import { assertFree, assertLocal, assertSocketPath, io } from '../../lib/io.ts'
@@ -152,6 +154,7 @@ async function serve(
       http: {
         host: hip,
         pageFiles,
+        whyNoKeys: offersKeysOverHttp(flags.given) ? undefined : noKeysAt(client.port + PORT_STEP),
         // A load balancer would redirect clients to the port at --sip.
         isPrivate: flags.join !== undefined && hip !== flags.sip && !isWildcardAddress(hip),
       },

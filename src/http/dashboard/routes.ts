@@ -32,6 +32,7 @@ interface PageParts {
   readonly io: Io
   readonly events: EventLog
   readonly pageFiles: PageFiles
+  readonly whyNoKeys?: string | undefined
   /** Connects to the cluster with the caller's login. */
   readonly clusterFor: (call: HttpCall) => ClusterAccess
   readonly observed: (call: HttpCall) => Promise<Observation>
@@ -94,7 +95,7 @@ export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageP
 }
 
 export function pageRoutes(
-  { io: { clock }, pageFiles, clusterFor, observed }: Omit<PageParts, 'events'>,
+  { io: { clock }, pageFiles, clusterFor, observed, whyNoKeys }: Omit<PageParts, 'events'>,
   pageHost: PageHost,
 ): HttpRoute[] {
   const addresses = ({ host }: HttpCall) => [
@@ -132,7 +133,7 @@ export function pageRoutes(
     try {
       const { all, incremental } = call.mayReadAudit ? ofAdmins : ofOthers
       const { snapshot, observation } = await (call.query.has('history') ? all : incremental)(call)
-      const access = accessOf(call, observation)
+      const access = { ...accessOf(call, observation), ...(whyNoKeys && { whyNoKeys }) }
       const whole: PageSnapshot = {
         ...snapshot,
         from: pageHost.id(),

@@ -182,7 +182,8 @@ export function keptEntriesOf({ keep, keepId = [] }: EvictionLists): PrefixList 
 /** The protocol version that members need for these lists. */
 export function protocolForLists(lists: Partial<EvictionLists>): number {
   const used = LIST_NAMES.filter((name) => lists[name]?.length)
-  return Math.max(SINCE.eviction, ...used.map((name) => LISTS[name].since))
+  const forms = formsOf(lists.keepId).map(({ since }) => since)
+  return Math.max(SINCE.eviction, ...used.map((name) => LISTS[name].since), ...forms)
 }
 
 export function areSameLists(a: EvictionLists, b: EvictionLists): boolean {

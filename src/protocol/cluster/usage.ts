@@ -28,6 +28,7 @@ const PREFIX_USAGE = {
 export type PrefixUsage = Shaped<typeof PREFIX_USAGE>
 
 const LARGE_ITEM = {
+  /** Without its IDs, which may be those of a session. */
   key: isText,
   valueBytes: isCount,
   isKept: isBoolean,

@@ -7,7 +7,7 @@
  */
 
 /** The version of this program. */
-export const PROTOCOL = 18
+export const PROTOCOL = 19
 
 /** The oldest version that a peer may speak. */
 export const OLDEST_PEER_PROTOCOL = 6
@@ -117,4 +117,6 @@ export const SINCE = {
   cacheLeases: 18,
   /** Without shards, `flush_all` in cache mode removes the evictable items by itself. */
   flushesAtOnce: 18,
+  /** The forms `{uuid}`, those of the alphabet `digits`, and those with a range of lengths. */
+  variableForms: 19,
 } as const

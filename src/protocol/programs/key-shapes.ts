@@ -12,6 +12,7 @@ const ID_LENGTH_MIN = 20
 export const SHORT_ID_LENGTH = 16
 const OUTLINES: readonly (readonly [Alphabet, RegExp])[] = [
   ['tomcat', TOMCAT_KEY],
+  ['uuid', /^(.*)([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})$/is],
   ['hex', /^(.*?)([0-9a-f]{20,})$/s],
   ['base64url', /^(.*?)([\w-]{20,})$/s],
   ['php64', /^()([A-Za-z0-9,-]{20,})$/],

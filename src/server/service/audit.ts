@@ -1,13 +1,15 @@
 /**
  * The audit trail: logs who changed or copied the cluster, and whose requests were denied.
- * Entries name commands and keys, never values or passwords. All texts are latin1 bytes.
+ * Entries name commands and keys, never values, passwords or the IDs in keys. All texts are latin1 bytes.
  *
  * In the JSON log, an entry has `"audit":true`, and the fields `user`, `address`, `action` and
  * `outcome`. A request that merely lacks a login is not logged.
  */
+
 import { type Address, addressText, type Clock, type Timers } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { printable } from '../../protocol/printable.ts'
+import { withoutIds } from '../../protocol/programs/hidden-ids.ts'
 
 /** At most this many denials are logged per window. One more line counts the rest. */
 const ENTRIES_PER_WINDOW = 5
@@ -123,7 +125,9 @@ export class Audit {
   }
 
   denied(actor: Actor, action: string, why: string): void {
-    if (this.#denials.take()) this.#log('warn', actor, action, `denied: ${why}`)
+    const hide = (text: string): string =>
+      text.slice(0, 2 * TEXT_BYTES_MAX).replace(/\S+/g, withoutIds)
+    if (this.#denials.take()) this.#log('warn', actor, hide(action), `denied: ${hide(why)}`)
   }
 
   /** @param isKnown Whether the user exists. Any other name may be a misplaced password. */

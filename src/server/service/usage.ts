@@ -3,6 +3,7 @@
 import { formsOf, NO_EVICTION, prefixesIn } from '../../protocol/cluster/eviction-settings.ts'
 import { largestOf, mergedPrefixes, type Usage } from '../../protocol/cluster/usage.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
+import { withoutIds } from '../../protocol/programs/hidden-ids.ts'
 import { type ItemStore, itemBytes } from '../keystore/item-store.ts'
 import { totalOf } from '../keystore/merged-items.ts'
 import { groupByPrefix } from '../keystore/prefix-groups.ts'
@@ -16,10 +17,12 @@ export function usageOf(...stores: readonly ItemStore[]): Usage {
   const configured = prefixesIn(lists).sort((a, b) => b.length - a.length)
   const forms = formsOf(lists.keepId)
   const rows = groupByPrefix(sample).flatMap(([shared, members]) => {
+    // Several keys of one session can share a prefix that has its ID.
+    const shown = configured.includes(shared) ? shared : withoutIds(shared)
     return members.map(({ key, valueBytes, isKept, weight }) => {
       const longer = configured.find((each) => each.length > shared.length && key.startsWith(each))
       return {
-        prefix: (isKept && forms.find((form) => form.matches(key))?.text) || (longer ?? shared),
+        prefix: (isKept && forms.find((form) => form.matches(key))?.text) || (longer ?? shown),
         items: weight,
         bytes: weight * itemBytes(key.length, valueBytes),
         isKept,
@@ -37,7 +40,7 @@ export function usageOf(...stores: readonly ItemStore[]): Usage {
       isKept: row.isKept,
     })),
     largest: largestOf(sample).map(({ key, valueBytes, isKept }) => {
-      return { key: escapeKey(key), valueBytes, isKept }
+      return { key: escapeKey(withoutIds(key)), valueBytes, isKept }
     }),
   }
 }

@@ -11,31 +11,62 @@ import {
   isReadable,
   SHORT_ID_LENGTH,
 } from '../../protocol/programs/key-shapes.ts'
+import { type KnownKey, recognizeKey } from '../../protocol/programs/known-keys.ts'
 import { SESSION_NAME } from '../../protocol/programs/possible-sessions.ts'
 import { ANY_ID } from '../../protocol/programs/session-values.ts'
 import { FOREIGN_SHARE_MAX } from '../memcached/key-groups.ts'
 
 /** The narrowest first. */
-const ALPHABETS: readonly Alphabet[] = ['hex', 'base32', 'alnum', 'base64url', 'php64']
+const ALPHABETS: readonly Alphabet[] = [
+  'digits',
+  'uuid',
+  'hex',
+  'base32',
+  'alnum',
+  'base64url',
+  'php64',
+]
+const ANY_LENGTH = ALPHABETS.map((name) =>
+  name === 'uuid' ? (KeyForm.parse('{uuid}') as KeyForm) : new KeyForm('', name, 1, Infinity),
+)
 const LONG_TOKEN = new RegExp(`[\\w,+/=-]{${SHORT_ID_LENGTH},}`, 'g')
 const HEX = /^[0-9a-f]+$/
-/** An ID that is a number loses its leading zeros. */
-const LENGTH_SPREAD_MAX = 3
+const DECIMAL = /^\d+$/
+/** An ID that is a number loses its leading zeros. Dancer's ID is several decimal numbers. */
+const LENGTH_SPREAD = { decimal: 8, other: 3 } as const
 /** A number or an ID in a prefix, which may be that of a user. */
 const VARIABLE = /[A-Za-z0-9]*\d[A-Za-z0-9]*/g
+/** Of the keys with other users' prefixes, so many groups are remembered. */
+const GROUPS_MAX = 10_000
 
 export interface DerivedEntry {
   readonly prefix: string
   /** Present if the entry is this form, instead of the prefix. */
   readonly form?: string
-  /** How many keys the entry matches. */
+  /** How many keys the entry matches, and how many of those do not look like the session's key. */
   readonly count: number
-  /** Whether some of those keys do not look like the session's key. */
+  readonly foreignCount: number
+  /** Whether those are more than chance explains. */
   readonly isShared: boolean
   /** How many keys that look like the session's key the entry misses. */
   readonly missedCount: number
   /** Whether the entry has a number that may differ for other users. */
   readonly mayMissOthers: boolean
+}
+
+/** Keys with one prefix, length and alphabet. An entry matches all of them or none, so one stands for all. */
+export interface KeyGroup {
+  readonly key: string
+  count: number
+}
+
+interface NeighbourGroup extends KeyGroup {
+  /** Whether the keys have the session's own prefix, rather than that of another user. */
+  readonly isOwn: boolean
+  /** Whether their IDs are random, and have the same separators and words around them. */
+  readonly isSimilar: boolean
+  /** Whether their IDs are also about as long as the session's, and as much like a digest. */
+  readonly isKin: boolean
 }
 
 class Tally {
@@ -52,95 +83,151 @@ class Tally {
   get isShared(): boolean {
     return this.foreignCount > FOREIGN_SHARE_MAX * this.similarCount
   }
+
+  matches(key: string): boolean {
+    return this.form ? this.form.matches(key) : key.startsWith(this.prefix)
+  }
+
+  add(key: string, isSimilar: boolean, count = 1): void {
+    if (this.matches(key)) this[isSimilar ? 'similarCount' : 'foreignCount'] += count
+  }
+
+  entry(missedCount: number, mayMissOthers: boolean): DerivedEntry {
+    const { prefix, form, similarCount, foreignCount, isShared } = this
+    const counts = { count: similarCount + foreignCount, foreignCount, isShared }
+    return { prefix, ...(form && { form: form.text }), ...counts, missedCount, mayMissOthers }
+  }
 }
 
 export class Neighbours {
+  readonly #key: string
   /** The session's key from its ID on. */
   readonly #tail: string
+  readonly #spread: number
   /** Matches the prefix, with any numbers in place of its own. */
   readonly #anyUsersPrefix: RegExp
   /** The keys that begin like the session's key, up to its ID. */
   readonly #own: Tally
   /** The keys that begin like the session's key, up to its first number. */
   readonly #common: Tally
-  readonly #forms: readonly Tally[]
-  /** The similar keys of `#own` whose IDs are about as long as the session's, and as much like a digest. */
-  #kinCount = 0
+  /** The keys of the program's entry, if the program is known. That entry beats any other. */
+  readonly #known: Tally | null
+  /** The keys of about the same length. */
+  readonly #groups = new Map<string, NeighbourGroup>()
 
-  constructor(key: string, idStart: number) {
+  constructor(key: string, idStart: number, known: KnownKey | null) {
     const prefix = key.slice(0, idStart)
     const names = prefix.split(VARIABLE)
+    this.#key = key
     this.#tail = key.slice(idStart)
-    this.#anyUsersPrefix = new RegExp(`^${names.map(escaped).join('[A-Za-z0-9]+')}`)
+    this.#spread = DECIMAL.test(this.#tail) ? LENGTH_SPREAD.decimal : LENGTH_SPREAD.other
+    this.#anyUsersPrefix = new RegExp(`^${names.map(RegExp.escape).join('[A-Za-z0-9]+')}`)
     this.#own = new Tally(prefix)
     this.#common = new Tally(names[0] ?? '')
-    this.#forms = ALPHABETS.flatMap((alphabet) => {
-      const form = KeyForm.parse(`${prefix}{${alphabet}:${this.#tail.length}}`)
-      return form?.matches(key) ? new Tally(prefix, form) : []
-    })
+    this.#known = known && new Tally(known.prefix, KeyForm.parse(known.form ?? ''))
   }
 
   /** Call for each key of the store. */
   add(key: string): void {
+    const known = this.#known
+    if (known?.matches(key)) {
+      const isRandom = known.form && !isReadable(key.slice(known.prefix.length))
+      known.add(key, isRandom ?? recognizeKey(key) !== null)
+    }
     if (!key.startsWith(this.#common.prefix)) return
-    const { prefix } = this.#own
-    const start = key.startsWith(prefix) ? prefix : this.#anyUsersPrefix.exec(key)?.[0]
+    const isOwn = key.startsWith(this.#own.prefix)
+    const start = isOwn ? this.#own.prefix : this.#anyUsersPrefix.exec(key)?.[0]
     const tail = key.slice(start?.length ?? key.length)
     const isSimilar = outlineOf(tail) === outlineOf(this.#tail) && !isReadable(tail)
-    if (isSimilar && start === prefix && areKin(tail, this.#tail)) this.#kinCount++
-    for (const tally of [this.#own, this.#common, ...this.#forms]) {
-      if (tally.form ? tally.form.matches(key) : key.startsWith(tally.prefix))
-        tally[isSimilar ? 'similarCount' : 'foreignCount']++
-    }
+    for (const tally of [this.#own, this.#common]) tally.add(key, isSimilar)
+    // A form can reach one spread beyond the kin.
+    const distance = Math.abs(tail.length - this.#tail.length)
+    if (start === undefined || distance > 2 * this.#spread) return
+    const isKin = isSimilar && distance <= this.#spread && HEX.test(tail) === HEX.test(this.#tail)
+    const alphabet = ANY_LENGTH.findIndex((form) => form.matches(tail))
+    const name = `${tail.length} ${alphabet} ${isSimilar} ${isKin} ${start}`
+    const group = this.#groups.get(name)
+    if (group) group.count++
+    else if (isOwn || (isKin && this.#groups.size < GROUPS_MAX))
+      this.#groups.set(name, { key, count: 1, isOwn, isSimilar, isKin })
+  }
+
+  /** The same key of other users. A number stands for those of shorter numbers too, even if there are none yet. */
+  get kin(): KeyGroup[] {
+    const found = [...this.#groups.values()].filter(
+      ({ key, isKin }) => isKin && (this.#known?.matches(key) ?? true),
+    )
+    const isNumber = this.#form(found)?.form?.alphabet === 'digits' && !this.#known
+    const mayBeShorter = isNumber && this.#tail.length > SHORT_ID_LENGTH
+    return mayBeShorter ? [...found, { key: this.#key.slice(0, -1), count: 0 }] : found
   }
 
   /** null if no entry can select the session's key without naming an ID. */
   get entry(): DerivedEntry | null {
+    if (this.#known) return this.#known.entry(0, false)
     const [own, common] = [this.#own, this.#common]
     const otherUsersCount = common.similarCount - own.similarCount
     const hasOtherUsers = otherUsersCount > 0
     const isUsable = ({ prefix, isShared }: Tally): boolean => prefix !== '' && !isShared
-    const isCommon = hasOtherUsers && isUsable(common)
+    if (hasOtherUsers && isUsable(common)) return common.entry(0, false)
     // An ID that begins the keys of several sessions, and no other ID, names the installation.
-    if (!isCommon && ANY_ID.test(own.prefix) && (hasOtherUsers || own.similarCount < 2)) return null
-    const form = this.#form()
-    const missedCount = Math.max(0, this.#kinCount - (form?.similarCount ?? 0))
-    const isFormNarrow = !form || (missedCount > 0 && this.#kinCount === own.similarCount)
-    const prefersPrefix = isUsable(own) && (SESSION_NAME.test(own.prefix) || isFormNarrow)
-    const chosen = isCommon ? common : prefersPrefix ? own : (form ?? own)
-    if (!chosen.form && chosen.prefix === '') return null
-    const isAlone = own.similarCount < 2 && own.prefix !== common.prefix
-    return {
-      prefix: chosen.prefix,
-      ...(chosen.form && { form: chosen.form.text }),
-      count: chosen.similarCount + chosen.foreignCount,
-      isShared: chosen.isShared,
-      missedCount: (chosen.form ? missedCount : 0) + (isCommon ? 0 : otherUsersCount),
-      mayMissOthers: !hasOtherUsers && isAlone,
-    }
+    if (ANY_ID.test(own.prefix) && (hasOtherUsers || own.similarCount < 2)) return null
+    const kin = [...this.#groups.values()].filter(({ isOwn, isKin }) => isOwn && isKin)
+    const form = this.#form(kin)
+    const missedCount = keyCountOf(kin.filter(({ key }) => !form?.matches(key)))
+    const isFormUnsure =
+      !form?.form || missedCount > 0 || form.form.idLengthMax > form.form.idLength
+    const areAllKin = keyCountOf(kin) === own.similarCount
+    const prefersPrefix =
+      isUsable(own) && (SESSION_NAME.test(own.prefix) || !form || (isFormUnsure && areAllKin))
+    const mayMissOthers = !hasOtherUsers && own.similarCount < 2 && own.prefix !== common.prefix
+    if (form && !prefersPrefix) return form.entry(missedCount + otherUsersCount, mayMissOthers)
+    return own.prefix === '' ? null : own.entry(otherUsersCount, mayMissOthers)
   }
 
   /** An alphabet that is too narrow would miss later sessions, so a few IDs do not rule out a wider alphabet. */
-  #form(): Tally | undefined {
-    const most = Math.max(...this.#forms.map(({ similarCount }) => similarCount))
+  #form(kin: readonly NeighbourGroup[]): Tally | undefined {
+    const candidates = ALPHABETS.flatMap((alphabet) => this.#formOf(alphabet, kin) ?? [])
+    const kinCountOf = (form: KeyForm): number =>
+      keyCountOf(kin.filter(({ key }) => form.matches(key)))
+    const most = Math.max(...candidates.map(kinCountOf))
     const areMany = most * this.#tail.length >= ALNUM_CHARACTERS_MIN
-    return this.#forms.find(({ form, similarCount }) => {
-      if (form?.alphabet === 'hex') return true
-      if (similarCount < most) return false
-      if (form?.alphabet === 'base32') return areMany
-      return form?.alphabet !== 'alnum' || areMany || !/[A-Z]/.test(this.#tail)
+    const form = candidates.find((each) => {
+      if (each.alphabet === 'hex' || each.alphabet === 'uuid') return true
+      if (kinCountOf(each) < most) return false
+      if (each.alphabet === 'base32') return areMany
+      return each.alphabet !== 'alnum' || areMany || !/[A-Z]/.test(this.#tail)
     })
+    if (!form) return undefined
+    const tally = new Tally(form.prefix, form)
+    for (const { key, isSimilar, count } of this.#groups.values()) tally.add(key, isSimilar, count)
+    return tally
+  }
+
+  /** Lengths that vary get room for shorter IDs, and a decimal number also for a longer one. */
+  #formOf(alphabet: Alphabet, kin: readonly NeighbourGroup[]): KeyForm | null {
+    const { prefix } = this.#own
+    const anyLength = new KeyForm(prefix, alphabet, 1, Infinity)
+    const lengths = [this.#key, ...kin.map(({ key }) => key)]
+      .filter((key) => alphabet !== 'uuid' && anyLength.matches(key))
+      .map((key) => key.length - prefix.length)
+    const [least, greatest] = [Math.min(...lengths), Math.max(...lengths)]
+    const isDecimal = alphabet === 'digits'
+    const roomy = Math.max(
+      SHORT_ID_LENGTH,
+      isDecimal ? greatest - this.#spread : least - this.#spread,
+    )
+    const min = isDecimal || least < greatest ? Math.min(least, roomy) : least
+    const max = greatest + (isDecimal ? LENGTH_SPREAD.other : 0)
+    const form = KeyForm.parse(new KeyForm(prefix, alphabet, min, max).text)
+    return form?.matches(this.#key) ? form : null
   }
 }
 
-function areKin(a: string, b: string): boolean {
-  return Math.abs(a.length - b.length) <= LENGTH_SPREAD_MAX && HEX.test(a) === HEX.test(b)
+export function keyCountOf(groups: readonly KeyGroup[]): number {
+  return groups.reduce((sum, { count }) => sum + count, 0)
 }
 
 function outlineOf(tail: string): string {
   return tail.replace(LONG_TOKEN, ' ')
-}
-
-function escaped(text: string): string {
-  return text.replace(/[^\w]/g, '\\$&')
 }

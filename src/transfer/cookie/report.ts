@@ -1,6 +1,7 @@
 /** What the takeover and `raftcached usage` say about the session of a cookie. Pure. */
 import {
   type EvictionLists,
+  namedCacheOf,
   prefixesOf,
   unionOf,
   whyNoPrefixList,
@@ -9,11 +10,13 @@ import { commandsFor, keepAdviceFor } from '../../protocol/cluster/unprotected-k
 import { escapeKey } from '../../protocol/escaped-key.ts'
 import { textOf } from '../../protocol/latin1.ts'
 import { SHORT_ID_LENGTH } from '../../protocol/programs/key-shapes.ts'
+import { needsKeeping } from '../../protocol/programs/known-keys.ts'
 import { withCompanions } from '../../protocol/programs/session-values.ts'
 import { counted } from '../../protocol/words.ts'
 import { EvictionRule, possibleSessionsUnder } from '../../server/keystore/evictable.ts'
 import type { Cookie } from './cookie.ts'
-import { entryOf, type FoundSession } from './search.ts'
+import { type KeyGroup, keyCountOf } from './neighbours.ts'
+import type { FoundSession } from './search.ts'
 
 export const GIVE_A_PREFIX = 'give those sessions a prefix of their own'
 
@@ -33,17 +36,40 @@ export function describeNotFound(cookie: Cookie): string[] {
   return [
     'No key of a session has the ID of this cookie, or a digest of that ID. So nothing shows that your sessions are kept.',
     'That does not mean that they are elsewhere. A program can encrypt its cookie, as Laravel does, or mix other text into the digest. The session may also have ended, or belong to another cookie of the site: log in again, and paste the whole Cookie header.',
-    "If no cookie finds a key, look up the prefix in the program's settings.",
+    "If no cookie finds a key, look for the sessions among all keys, or for their prefix in the program's settings.",
   ]
 }
 
-export function isSafe({ key }: FoundSession, { lists, isCacheMode }: Modes): boolean {
-  return isCacheMode && !new EvictionRule(lists).allowsKey(key)
+/** Whether the key is kept, and so are those of other users. */
+export function isSafe(session: FoundSession, { lists, isCacheMode }: Modes): boolean {
+  return isCacheMode && unkeptOf(session, lists).length === 0
+}
+
+function unkeptOf({ key, kin }: FoundSession, lists: EvictionLists): KeyGroup[] {
+  const rule = new EvictionRule(lists)
+  return [{ key, count: 0 }, ...kin].filter((group) => rule.allowsKey(group.key))
+}
+
+/** Whether the operator has said that a key is cache. Nothing else shows that a session can do without it. */
+function isNamedCache(key: string, lists: EvictionLists): boolean {
+  const isExcepted = prefixesOf(lists.exceptSuffix ?? []).some((suffix) => key.endsWith(suffix))
+  return isExcepted || prefixesOf(namedCacheOf(lists)).some((prefix) => key.startsWith(prefix))
+}
+
+/** For `findSessions`. */
+export function settledUnder(lists: EvictionLists): (key: string) => boolean {
+  const rule = new EvictionRule(lists)
+  return (key) => !rule.allowsKey(key) || isNamedCache(key, lists)
+}
+
+/** Whether the key is a known lock, or cache beside the session. */
+export function isDispensable({ key, role, known }: FoundSession, { lists }: Modes): boolean {
+  return role !== 'session' && (known ? !needsKeeping(known) : isNamedCache(key, lists))
 }
 
 export function isProven(found: readonly FoundSession[], modes: Modes): boolean {
-  const sessions = found.filter(({ role }) => role !== 'companion')
-  return sessions.length > 0 && sessions.every((each) => isSafe(each, modes))
+  const needed = found.filter((each) => !isDispensable(each, modes))
+  return needed.length > 0 && needed.every((each) => isSafe(each, modes))
 }
 
 export function describeFound({ name, cookieName, role, known }: FoundSession): string {
@@ -52,7 +78,7 @@ export function describeFound({ name, cookieName, role, known }: FoundSession): 
   const finding = `The ID of the ${cookie} ${where}${known ? `, of ${known.software}` : ''}.`
   if (role === 'session') return finding
   return role === 'companion'
-    ? `${finding} Another key is the session, so this key is probably cache.`
+    ? `${finding} Another key is the session, but the session may need this key too.`
     : `${finding} That key may be the session, or something that is cached for the visitor.`
 }
 
@@ -61,7 +87,16 @@ export function describeSurvival(session: FoundSession, modes: Modes): string {
   if (isSafe(session, modes)) return `The key ${name} is kept: it survives a restart and a flush.`
   const { lists, isVolatile, persistsSessions } = modes
   const copy = known?.use === 'cachedSession' ? ' The database has that session too.' : ''
-  if (!new EvictionRule(lists).allowsKey(key))
+  const unkept = unkeptOf(session, lists)
+  if (unkept.length > 0 && unkept[0]?.key !== key) {
+    const count = keyCountOf(unkept)
+    const others =
+      count > 0
+        ? `the entries miss ${counted(count, 'similar key')}`
+        : 'the entries miss a shorter ID'
+    return `The key ${name} is kept, but ${others}, so a flush can log other users out.`
+  }
+  if (unkept.length === 0)
     return `The key ${name} survives a restart, but a flush removes it, because cache mode is off.${copy}`
   const unexcepted = { ...lists, except: [], exceptSuffix: [] }
   const why = new EvictionRule(unexcepted).allowsKey(key) ? '' : ', because an exception covers it'
@@ -74,14 +109,15 @@ export function describeSurvival(session: FoundSession, modes: Modes): string {
 /** What the entry would keep, or why there is none. */
 export function describeEntry(session: FoundSession): string[] {
   const { known, entry } = session
-  if (known) return []
   if (!entry) return [`No entry can select such keys: ${GIVE_A_PREFIX}.`]
-  const text = textOf(entry.form ?? entry.prefix)
-  const matches = `The entry ${text} matches ${counted(entry.count, 'key')}`
+  const { count, foreignCount, isShared } = entry
+  const unlike = foreignCount === 1 ? 'does not look like a session' : 'do not look like sessions'
+  const foreign = foreignCount === 0 ? 'all look like this key' : `${foreignCount} ${unlike}`
+  const matches = `The entry ${textOf(entry.form ?? entry.prefix)} matches ${counted(Math.max(0, count - 1), 'other key')}${count > 1 ? `, of which ${foreign}` : ''}.`
+  const ifShared = `A flush would spare those too, so rather ${GIVE_A_PREFIX}.`
+  const ifUnknown = `If your cache has keys like these too, a flush would spare them, so first ${GIVE_A_PREFIX}.`
   return [
-    entry.isShared
-      ? `${matches}, of which some do not look like sessions. A flush would spare those too, so rather ${GIVE_A_PREFIX}.`
-      : `${matches}. If your cache has keys like these too, a flush would spare them, so first ${GIVE_A_PREFIX}.`,
+    isShared ? `${matches} ${ifShared}` : known ? matches : `${matches} ${ifUnknown}`,
     ...(entry.missedCount > 0
       ? [
           `That entry misses ${counted(entry.missedCount, 'similar key')}. If those are other users' sessions, ${GIVE_A_PREFIX}.`,
@@ -95,11 +131,11 @@ export function describeEntry(session: FoundSession): string[] {
 
 /** The commands after which the session is safe. There are none without an entry, room in the list, and eviction. */
 export function commandsToKeep(session: FoundSession, { lists, isCacheMode }: Modes): string[] {
-  const { key, known } = session
+  const { known, entry } = session
   const { keep, keepId = [], except = [], exceptSuffix = [] } = lists
   const mode = isCacheMode ? [] : ['raftcached config cache-mode on']
-  if (!new EvictionRule(lists).allowsKey(key)) return lists.evict.length > 0 ? mode : []
-  const entry = entryOf(session)
+  const key = unkeptOf(session, lists)[0]?.key
+  if (key === undefined) return lists.evict.length > 0 ? mode : []
   if (!entry) return []
   const having = (list: readonly string[], has: (text: string) => boolean): string[] =>
     list.filter((word) => prefixesOf([word]).some(has))
@@ -109,8 +145,9 @@ export function commandsToKeep(session: FoundSession, { lists, isCacheMode }: Mo
     return commands?.length ? [...commands, ...mode] : []
   }
   const isListed = !new EvictionRule({ ...lists, except: [], exceptSuffix: [] }).allowsKey(key)
-  const added = isListed ? [] : wordsOf(entry)
-  if (whyNoPrefixList(unionOf(entry.form ? keepId : keep, added)) !== null) return []
+  const listed = entry.form ? keepId : keep
+  const added = isListed ? [] : wordsOf(entry).filter((word) => !listed.includes(word))
+  if (whyNoPrefixList(unionOf(listed, added)) !== null) return []
   const commands = commandsFor([
     ['except --remove', having(except, (prefix) => key.startsWith(prefix))],
     ['except-suffix --remove', suffixes],

@@ -4,6 +4,7 @@ import { StoreError } from '../../client/errors.ts'
 import { type Io, sleep } from '../../io/io.ts'
 import { listsIn } from '../../protocol/cluster/eviction-settings.ts'
 import { textOf } from '../../protocol/latin1.ts'
+import { withoutIds } from '../../protocol/programs/hidden-ids.ts'
 import { recognizeKey } from '../../protocol/programs/known-keys.ts'
 import { mayBeSession } from '../../protocol/programs/possible-sessions.ts'
 import { counted } from '../../protocol/words.ts'
@@ -315,7 +316,7 @@ export class Copy {
     )
     if (keys.size === 0) return
     const [example = ''] = keys
-    const what = `${counted(keys.size, 'key')} that the copy covers, such as ${textOf(example)}`
+    const what = `${counted(keys.size, 'key')} that the copy covers, such as ${textOf(withoutIds(example))}`
     if (ifOccupied !== 'replace') {
       const resume = state.header ? ', or --resume to continue the last copy' : ''
       const advice = `narrow --prefix, or, unless the application already uses them, add --replace to remove them all first${resume}`

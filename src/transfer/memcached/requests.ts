@@ -4,9 +4,11 @@
  * Meta commands carry any key of up to 186 bytes in base64, and a longer one only verbatim. The
  * binary protocol carries the remaining keys, but knows no remaining lifetimes.
  */
+
 import { StoreError } from '../../client/errors.ts'
 import { NO_BYTES } from '../../protocol/bytes.ts'
 import { printable } from '../../protocol/printable.ts'
+import { withoutIds } from '../../protocol/programs/hidden-ids.ts'
 import { type MemcachedLink, PassingError } from './link.ts'
 
 export type ItemRequest =
@@ -155,7 +157,7 @@ function packetRequest(request: ItemRequest, at: number): (Buffer | string)[] {
 }
 
 export function shownReply(line: string): string {
-  return printable(Buffer.from(line.slice(0, 200), 'latin1'))
+  return printable(Buffer.from(withoutIds(line.slice(0, 200)), 'latin1'))
 }
 
 function mismatch(link: MemcachedLink, reply: string): StoreError {

@@ -125,6 +125,7 @@ describe.skipIf(!hasHelm())('the chart', () => {
   test.each([
     ['keepId={hex:64}', '--keep=session: --keep-id={hex:64}'],
     ['keepId={hex:64,alnum:40}', '--keep=session: --keep-id={hex:64} --keep-id={alnum:40}'],
+    ['keepId={uuid,digits:28-39}', '--keep=session: --keep-id={uuid} --keep-id={digits:28-39}'],
     ['keepId[0]={hex:64}', '--keep=session: --keep-id={hex:64}'],
     ['keep={a:,null,}', '--keep=a:'],
     ['keepId=app:{hex:64}', '--keep=session: --keep-id=app:{hex:64}'],

@@ -1,4 +1,4 @@
-/** Release fa9f6ed would take a form for a prefix and delete its keys, so it must never meet one. */
+/** Release 40a1296 would ignore a form that it does not know, and delete its keys, so it must never meet one. */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -12,12 +12,12 @@ import { runCli } from '../../support/run-cli.ts'
 import { TestTokenCluster } from '../../support/token-cluster.ts'
 import { buildRelease } from './build.ts'
 
-const KEY = 'ab'.repeat(32)
+const KEY = '6f1c2a90-ab31-41ee-8c99-0242ac120002'
 const VOLATILE = ['--cache-mode', '--volatile-cache']
 
-test('fa9f6ed refuses a directory and a backup with forms, and deletes nothing', async () => {
-  const released = join(await buildRelease('fa9f6ed'), 'dist/bin/store.js')
-  const server = await startStandalone('--keep-id', '{hex:64}', ...VOLATILE)
+test('40a1296 refuses a directory and a backup with new forms, and deletes nothing', async () => {
+  const released = join(await buildRelease('40a1296'), 'dist/bin/store.js')
+  const server = await startStandalone('--keep-id', '{uuid}', ...VOLATILE)
   const backup = join(server.directory, 'backup')
   await runCli('client', ['set', KEY, 'alice', '--server', server.address])
   for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
@@ -47,23 +47,23 @@ test('fa9f6ed refuses a directory and a backup with forms, and deletes nothing',
   expect(stdout).toContain('alice')
 })
 
-test('a cluster accepts forms only once no member runs fa9f6ed', async () => {
-  const released = placeOf(await buildRelease('fa9f6ed'))
+test('a cluster accepts new forms only once no member runs 40a1296', async () => {
+  const released = placeOf(await buildRelease('40a1296'))
   const cluster = stopAfterTest(new TestTokenCluster())
   for (let count = 0; count < 3; count++) await cluster.addServer(released)
   await cluster.startAlone(['--keep', 'session:', '--cache-mode'])
   await cluster.grow()
   for (const server of cluster.servers) {
     const add = () =>
-      cluster.runAt({ ...server, place: LOOPBACK }, 'config', 'keep-id', '--add', '{hex:64}')
-    // An old leader does not know the setting, whereas a new leader knows of the old members.
-    await expect(add()).rejects.toThrow(/too old for keep-id|servers of an older version/)
+      cluster.runAt({ ...server, place: LOOPBACK }, 'config', 'keep-id', '--add', '{uuid}')
+    // An old leader does not know the form, whereas a new leader knows of the old members.
+    await expect(add()).rejects.toThrow(/too old for this form|servers of an older version/)
     server.place = LOOPBACK
     await cluster.restartServer(server)
     await cluster.ready()
     if (server === cluster.servers.at(-1))
       expect(await eventually('the change', () => add().catch(() => null))).toBe(
-        'keep-id: {hex:64}\n',
+        'keep-id: {uuid}\n',
       )
   }
 })

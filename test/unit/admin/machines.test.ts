@@ -6,7 +6,7 @@ import { member, status } from '../../support/bin/sightings.ts'
 test('the advice for a dead voter names its replacement before its removal', () => {
   const members = [member(0), member(1), member(2, { lastHeardMsAgo: 5_000 })]
   expect(describeTolerance(status({ members }))).toMatch(
-    /cannot survive a dead machine.\nNext: start .*raftcached join TOKEN.*raftcached remove \w+$/,
+    /cannot survive a dead machine.\nNext: start .*raftcached join on .*raftcached remove \w+$/,
   )
 })
 

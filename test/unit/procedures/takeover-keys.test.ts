@@ -131,11 +131,14 @@ test('the cookies of two programs keep the sessions of both', async () => {
   expect(flags).toContain('--keep-id {hex:16} b:{hex:32} --cache-mode --volatile-cache')
 })
 
-test("the cache under a session's ID is not kept with the session", async () => {
+test("another key with the session's ID is what the operator says", async () => {
   const ids = digestsUnder('', 16, 5)
   const keys = ids.flatMap((id) => [`web_session:${id}`, `perms:${id}`])
-  const { flags } = await converse(keys, [], { cookie: ids[0] })
-  expect(flags).toBe('--keep web_session: --cache-mode --volatile-cache --when-full evict')
+  const flagsAfter = async (answer: string) =>
+    (await converse(keys, ['', answer], { cookie: ids[0] })).flags
+  expect(await flagsAfter('cache')).toMatch(/^--keep web_session: --cache-mode --volatile-cache/)
+  expect(await flagsAfter('sessions')).toContain('--keep-id perms:{hex:32}')
+  expect(await flagsAfter('')).toMatch(/^--keep web_session: --cache-mode --persist-sessions/)
 })
 
 test("a visitor's ID among several cookies keeps nothing by default", async () => {

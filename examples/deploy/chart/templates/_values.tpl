@@ -110,8 +110,8 @@ unset
 {{- end }}
 {{- if eq $key "keepId" }}
 {{- /* --set takes the braces of {hex:64} for those of a list. */}}
-{{- $entry = regexReplaceAll "^\\w+:\\d+$" $entry "{${0}}" }}
-{{- if not (regexMatch "\\{\\w+:\\d+\\}|^none$" $entry) }}
+{{- $entry = regexReplaceAll "^(\\w+:\\d+(-\\d+)?|uuid)$" $entry "{${0}}" }}
+{{- if not (regexMatch "\\{(\\w+:\\d+(-\\d+)?|uuid)\\}|^none$" $entry) }}
 {{- fail (printf "the entry %q of keepId is not a form such as '{hex:64}' or 'app:{alnum:40}': correct it in a file of values, or move a prefix to keep" $entry) }}
 {{- end }}
 {{- end }}

@@ -177,7 +177,7 @@ export class CloneChecks {
   adviceInsteadOf(confirmation: string): string {
     const answers = this.#recentAnswers
     if (answers.length === 0 && !this.#older) {
-      return `no member answers: run raftcached join TOKEN with a current token; or, if no cluster runs and ${confirmation.replace(/^if /, '')}`
+      return `no member answers: run raftcached join with a current token; or, if no cluster runs and ${confirmation.replace(/^if /, '')}`
     }
     const newer = this.#copy && newerLearnerOf(this.#copy, answers)
     return newer

@@ -26,7 +26,7 @@ test('a stopped service is to be started, and a superseded or removed machine to
   expect(await why(true)).toContain('has stopped: outdated: run raftcached join')
 
   writeFileSync(join(directory, REMOVED_MARKER), '')
-  expect(await why(false)).toContain('sudo raftcached join TOKEN')
+  expect(await why(false)).toContain('sudo raftcached join, and paste')
 })
 
 test('the reason replaces the general advice, but only at the given addresses', async () => {

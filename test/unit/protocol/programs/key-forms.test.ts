@@ -11,6 +11,7 @@ import { PROGRAMS } from '../../../support/session-samples.ts'
 const MD5 = '5d1c7a90be34f6028c9e1b7d4a3f6082'
 const SHA1 = `${MD5}01234567`
 const TOMCAT = MD5.toUpperCase()
+const UUID = '6f1c2a90-ab31-41ee-8c99-0242ac120002'
 const ID_COUNT = HAS_LONG_TESTS ? 1_000_000 : 5_000
 
 test.each([
@@ -23,6 +24,13 @@ test.each([
   ['{base64url:32}', [`-${MD5.slice(1)}`, `_${MD5.slice(1)}`], [MD5, TOMCAT, `+${MD5.slice(1)}`]],
   ['{base32:26}', [MD5.slice(6), `v${MD5.slice(7)}`], [`w${MD5.slice(7)}`, `A${MD5.slice(7)}`]],
   [
+    'a{uuid}',
+    [`a${UUID}`, `a${UUID.toUpperCase()}`],
+    [UUID, `a${UUID}0`, `a${SHA1.slice(4)}`, `a${UUID.replace('0-', '-0')}`, `a${'-'.repeat(36)}`],
+  ],
+  ['{digits:2-4}', ['12', '123', '1234'], ['1', '12345', '12a']],
+  ['{alnum:31-33}', [MD5.slice(1), `${MD5}z`], [MD5, `${MD5}0`, `${MD5}zz`]],
+  [
     '{tomcat:32}',
     [TOMCAT, `${TOMCAT}-n1.web-01`, `${TOMCAT}.a`],
     [MD5, `${TOMCAT}0`, `lock:${TOMCAT}`],
@@ -34,6 +42,11 @@ test.each([
   expect(rule.allowsKey(KeyForm.parse(form)?.example ?? '')).toBe(false)
   expect([...kept, ...cached].filter((key) => KeyForm.parse(form)?.matches(key))).toEqual(kept)
 })
+
+test.each(['{uuid:36}', '{hex:4-4}', '{hex:5-4}', '{hex:4-251}', '{tomcat:32-40}', '{hex}'])(
+  '%s is no form',
+  (text) => expect(KeyForm.parse(text)).toBe(null),
+)
 
 test('the bytes that follow a key do not complete its ID', () => {
   const form = new KeyForm('', 'tomcat', 32)

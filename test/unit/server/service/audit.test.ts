@@ -150,8 +150,8 @@ test('an export is logged as one', async () => {
 
 test("a client's text is escaped and shortened", () => {
   const { audit, linesAfter } = start()
-  audit.denied(ANNA, `get \x1b[2J\n${'k'.repeat(1_000)}`, 'no')
-  expect(linesAfter(0)[0]).toMatch(/: get \\x1b\[2J\\nk{291}\.\.\.: denied: no$/)
+  audit.denied(ANNA, `get \x1b[2J\n${':'.repeat(1_000)}`, 'no')
+  expect(linesAfter(0)[0]).toMatch(/: get \\x1b\[2J\\n:{291}\.\.\.: denied: no$/)
 })
 
 test('flushes, backups and changes are logged with their outcome; other requests are not', async () => {
@@ -217,4 +217,11 @@ test('a message that names keys is among the events only for those who may read 
   const { events } = start()
   events.warn({ namesKeys: true }, 'shop:session:')
   expect([events.after(0, 9), events.after(0, 9, ['log', 'audit'])]).toMatchObject([[], [{}]])
+})
+
+test("a denial does not show a session's ID", () => {
+  const { audit, linesAfter } = start()
+  const key = 'app:8kq2v0d7m1c5r9t3b6n4h0j2'
+  audit.denied(ANNA, `get ${key}`, `${key} is not yours`)
+  expect(linesAfter(0)[0]).toContain('get app:...: denied: app:... is not yours')
 })

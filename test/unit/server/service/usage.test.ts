@@ -104,3 +104,13 @@ test.each([
     }
   },
 )
+
+test("neither a prefix nor a large item shows a session's ID", () => {
+  const items = new ItemStore()
+  const id = '8kq2v0d7m1c5r9t3b6n4h0j2'
+  add(items, 2, (at) => `${id}:${at}`)
+  add(items, 1, () => `memc.sess.key.${id}`, 100)
+  const usage = usageOf(items)
+  expect(JSON.stringify(usage)).not.toContain(id)
+  expect(usage.largest[0]?.key).toBe('memc.sess.key....')
+})

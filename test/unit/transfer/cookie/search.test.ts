@@ -8,6 +8,8 @@ import {
   describeEntry,
   describeNotFound,
   describeSurvival,
+  isProven,
+  settledUnder,
 } from '../../../../src/transfer/cookie/report.ts'
 import { type FoundSession, findSessions } from '../../../../src/transfer/cookie/search.ts'
 import { memcachedWith } from '../../../support/survey.ts'
@@ -61,6 +63,7 @@ test.each<
   ['a prefix without a separator', base32, same, (id) => `cake${id}`, 'cake{base32:26}'],
   ['the prefix of the cache', base32, same, (id) => `q:${id}`, 'q:{base32:26}'],
   ['a prefix that says "session"', uuid, same, (id) => `web_sess_${id}`, 'web_sess_'],
+  ['a bare UUID', uuid, same, same, '{uuid}'],
   ['an MD5 digest', base32, same, (id) => `s:${digest('md5', id)}`, 's:{hex:32}'],
   ['a SHA-256 digest', base64url, same, (id) => `s:${digest('sha256', id)}`, 's:{hex:64}'],
   ['part of a digest', hex, same, (id) => digest('sha1', id).slice(0, 20), '{hex:20}'],
@@ -133,7 +136,7 @@ test("a session's lock is not proposed", async () => {
 
 test('says that readable keys have the form too', async () => {
   const session = await findOne(base64url(1), [base64url(1), 'product_recommendations_id_10000'])
-  expect(describeEntry(session)).toEqual([expect.stringContaining('do not look like sessions')])
+  expect(describeEntry(session)).toEqual([expect.stringContaining('does not look like a session')])
 })
 
 test.each([
@@ -188,7 +191,7 @@ test('says what it means if no key is found', async () => {
   expect(describeNotFound(new Cookie('PHPSESSID')).join()).toContain('has no ID')
 })
 
-test('IDs whose alphabet or length varies get their prefix, or a warning', async () => {
+test('IDs whose alphabet or length varies get their prefix, or a range of lengths', async () => {
   const ids = many(60, (at) =>
     BigInt(`0x${hex(at)}`)
       .toString(36)
@@ -200,7 +203,56 @@ test('IDs whose alphabet or length varies get their prefix, or a warning', async
   )
   expect(prefixed.entry).toMatchObject({ prefix: 'u:', count: 60, missedCount: 0 })
   const bare = await findOne(ids[0] as string, ids)
-  expect(describeEntry(bare).join()).toContain('misses 40 similar keys')
+  expect(bare.entry).toMatchObject({ form: '{alnum:20-25}', count: 60, missedCount: 0 })
+})
+
+const keeping = (lists: object) => ({ ...VOLATILE, lists: { ...VOLATILE.lists, ...lists } })
+
+test.each([
+  ['some users have', 35, 'miss 5 similar keys'],
+  ['nobody has yet', 36, 'miss a shorter ID'],
+])('an entry must cover the shorter numbers that %s', async (_, length, text) => {
+  const ids = many(20, (at) =>
+    BigInt(`0x7${hex(at)}`)
+      .toString()
+      .slice(0, at % 4 === 1 ? length : 36),
+  )
+  const session = await findOne(ids[0] as string, ids)
+  const narrow = keeping({ keepId: ['{hex:36}'] })
+  expect(isProven([session], narrow)).toBe(false)
+  expect(describeSurvival(session, narrow)).toContain(text)
+  expect(commandsToKeep(session, narrow)).toEqual([
+    "raftcached config keep-id --add '{digits:28-39}'",
+  ])
+  expect(isProven([session], keeping({ keepId: ['{digits:28-39}'] }))).toBe(true)
+})
+
+// Without a namespace, Catalyst's first key looks like that of Laravel.
+test.each(['shop:', ''])("a session's second key must be kept, or named as cache", async (site) => {
+  const keys = many(10, (at) => [`${site}session:${hex(at, 40)}`, `${site}expires:${hex(at, 40)}`])
+  const found = await find(hex(0, 40), keys.flat())
+  const keep = [`${site}session:`]
+  expect(isProven(found, keeping({ keep }))).toBe(false)
+  expect(isProven(found, keeping({ keep, keepId: [`${site}expires:{hex:40}`] }))).toBe(true)
+  expect(isProven(found, keeping({ keep, except: [`${site}expires:`] }))).toBe(true)
+})
+
+test('a key that is not kept is found among any number of kept keys', async () => {
+  const kept = Array.from('abcdefghijkl', (letter) => `sess:${hex(1)}:${letter}`)
+  const modes = keeping({ keep: ['sess:'] })
+  const source = memcachedWith([...kept, `the_last_key:${hex(1)}`])
+  const found = await findSessions(source, new Cookie(hex(1)), settledUnder(modes.lists))
+  expect(isProven(found, modes)).toBe(false)
+})
+
+test('the entry of a recognized program counts the other keys that it matches', async () => {
+  const [id, value] = [base64url(1), '{"cookie":{"originalMaxAge":1}}']
+  const keys = [id, base64url(2), 'product-recommendations-id-10010']
+  const [session] = await find(id, keys, { [id]: value })
+  expect(session?.known?.software).toBe('express-session')
+  expect(describeEntry(session as FoundSession).join()).toContain(
+    'matches 2 other keys, of which 1 does not look like a session',
+  )
 })
 
 test('many cached items under the ID do not hide the session', async () => {
