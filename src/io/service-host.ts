@@ -65,6 +65,8 @@ export interface HostUnits {
   ): Promise<void>
   /** Starts a transient service that waits for the end of this process, removes a file, and restarts a service. */
   startGuard(guard: string, path: string, service: string): Promise<void>
+  /** Likewise, but then it starts one unit if a file exists, and else another. */
+  startFallback(guard: string, path: string, ifPresent: string, ifAbsent: string): Promise<void>
 }
 
 export interface UserIds {

@@ -11,8 +11,10 @@ import { parseUnitState, UNIT_PROPERTIES } from './unit-state.ts'
 /** systemctl's exit status for a unit that does not exist. */
 const NOT_LOADED = 5
 /** The link is gone even before the parent has collected the process. systemd turns `$$` into `$`. */
-const GUARD_SCRIPT =
-  'while [ -e "/proc/$$0/exe" ]; do sleep 0.1; done; rm -f "$$1"; systemctl restart --job-mode=ignore-requirements "$$2"'
+const AWAIT_END = 'while [ -e "/proc/$$0/exe" ]; do sleep 0.1; done'
+const GUARD_SCRIPT = `${AWAIT_END}; rm -f "$$1"; systemctl restart --job-mode=ignore-requirements "$$2"`
+/** The last call of the process may still be on its way to systemd. */
+const FALLBACK_SCRIPT = `${AWAIT_END}; sleep 0.3; if [ -e "$$1" ]; then systemctl start "$$2"; else systemctl start "$$3"; fi`
 const START_FLAGS = { queued: '--no-block', alone: '--job-mode=ignore-dependencies' } as const
 
 export function createSystemdHost(io: Io): ServiceHost {
@@ -64,12 +66,12 @@ const SYSTEMD: HostUnits = {
     ]
     await runProgram('systemd-run', '--collect', `--unit=${service}`, ...properties, ...command)
   },
-  startGuard: (guard, path, service) =>
-    SYSTEMD.startTransient(
-      guard,
-      ['sh', '-c', GUARD_SCRIPT, `${process.pid}`, path, service],
-      'SIGKILL',
-    ),
+  startGuard: (guard, ...args) => runAfterThisProcess(guard, GUARD_SCRIPT, args),
+  startFallback: (guard, ...args) => runAfterThisProcess(guard, FALLBACK_SCRIPT, args),
+}
+
+function runAfterThisProcess(unit: string, script: string, args: readonly string[]): Promise<void> {
+  return SYSTEMD.startTransient(unit, ['sh', '-c', script, `${process.pid}`, ...args], 'SIGKILL')
 }
 
 async function systemctl(...args: string[]): Promise<void> {

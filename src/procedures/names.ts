@@ -9,7 +9,7 @@ export const BACKUPS = 'raftcached-backup.service'
 /** Each receives the keys on a private socket, before the switch. */
 export const STAGED = 'raftcached-staged.service'
 export const STAGED_MEMCACHED = 'raftcached-staged-memcached.service'
-/** Returns the service to its port if a join is killed in its last pass. */
+/** Opens the port again if a join or an undo is killed in its switch. */
 export const GUARD = 'raftcached-guard.service'
 
 export const CONFIG_FILE = '/etc/memcached.conf'

@@ -11,7 +11,7 @@ import type { Journal } from './journal.ts'
 import type { LastPass, OldClients } from './last-pass.ts'
 import { makeLastPass, recordLoss } from './last-pass.ts'
 import { awaitMemcached, enableMemcached, firstListener } from './memcached.ts'
-import { CONFIG_FILE, HOLD_FILE, MEMCACHED, SERVICE, SOCKET, WRAPPER } from './names.ts'
+import { CONFIG_FILE, GUARD, HOLD_FILE, MEMCACHED, SERVICE, SOCKET, WRAPPER } from './names.ts'
 import type { ProcedureRun } from './run.ts'
 import { readConfig } from './service-options.ts'
 import { awaitMemoryFile, stageMemcached } from './staged-memcached.ts'
@@ -113,7 +113,9 @@ export async function switchToMemcached(
     await leave?.()
     await host.stop(SERVICE)
   }
-  if (!clients) await transfer.pass('all')
+  // Until memcached may start, raftcached still has every write.
+  if (clients) await host.startFallback(GUARD, HOLD_FILE, SERVICE, MEMCACHED)
+  else await transfer.pass('all')
   const last = clients && (await makeLastPass(run, transfer, clients))
   const times = await switchServers(run, last, close, async () => {
     await awaitMemoryFile(host)

@@ -104,17 +104,23 @@ function defineTests() {
     }
   })
 
-  test('an undo that is killed keeps the port closed until it is repeated', SLOW, async () => {
-    await switchWith('--replace')
-    await guest.run(`raftcached takeover --undo --yes &
-      while systemctl -q is-active raftcached-serve.socket; do :; done; kill -9 $!`)
-    await expectRefusal('', /an undo was interrupted/)
-    noteWindow(
-      await guest.run(`while sleep 0.2; do systemctl reset-failed; systemctl start memcached; done &
+  test(
+    'an undo that is killed returns the port to raftcached, until it is repeated',
+    SLOW,
+    async () => {
+      await switchWith('--replace')
+      await guest.run(`raftcached takeover --undo --yes &
+      while systemctl -q is-active raftcached-serve; do :; done; kill -9 $!
+      timeout 30 sh -c 'until systemctl -q is-active raftcached-serve; do sleep 0.1; done'`)
+      await expectSessionsIn('raftcached')
+      await expectRefusal('', /an undo was interrupted/)
+      noteWindow(
+        await guest.run(`while sleep 0.2; do systemctl reset-failed; systemctl start memcached; done &
       raftcached takeover --undo --yes`),
-    )
-    await expectSessionsIn('memcached')
-  })
+      )
+      await expectSessionsIn('memcached')
+    },
+  )
 
   test(
     'a hang-up ends a takeover without an abort, and a slow server does not end it',

@@ -3,13 +3,14 @@
  *
  * - After a failure, the port serves the sessions if it did before, unless a leave has removed the
  *   member.
+ * - After a kill of a takeover, or of a single server's undo, the port serves again by itself.
  * - After a kill or a reboot, the journal exists, unless nothing has changed or the goal is reached.
  * - After the rerun, the goal is reached, and nothing temporary is left. No session is lost and no
  *   logout is undone, except in a window that a command has printed. A boot that starts an empty
  *   memcached excuses lost sessions, but no undone logout. A power cut excuses the last fills.
  * - The repetition changes no setting, and restarts no server.
  *
- * The first two checks apply only after a single fault.
+ * The first three checks apply only after a single fault.
  */
 import { type ProcedureName, readJournal } from '../../../../src/procedures/journal.ts'
 import { MEMCACHED, SERVICE } from '../../../../src/procedures/names.ts'
@@ -169,6 +170,11 @@ export class ProcedureTrial {
       if ((await this.#probe(this.#users)) === 'timeout')
         fail('a killed join leaves no client waiting', machine.ip)
     }
+    // A member that has left its cluster has no server to return to.
+    const { procedure, from } = this.#scenario
+    const mustReopen = procedure === 'takeover' || (procedure === 'undo' && from === 'standalone')
+    if (isOnlyFault && end === 'kill' && mustReopen)
+      await this.#awaitServing(this.#users, 'the port serves after a failure')
     machine.cannotStart = () => false
     const isChanged = configurationOf(machine) !== before
     if (isOnlyFault && end !== 'failure' && isChanged && !(await readJournal(machine.files)))

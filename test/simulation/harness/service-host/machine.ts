@@ -12,6 +12,7 @@ import {
   type Io,
   isLoopback,
   isWildcardAddress,
+  sleep,
 } from '../../../../src/io/io.ts'
 import type {
   HostFiles,
@@ -41,10 +42,11 @@ import { runMemcachedProgram } from './memcached-program.ts'
 import { ObservedServer } from './observed-server.ts'
 import { ModelProcess } from './process.ts'
 import { runServeProgram } from './serve-program.ts'
-import { ModelManager, SYSTEMD_VERSION, type UnitProgram } from './service-manager.ts'
+import { ModelManager, SYSTEMD_VERSION } from './service-manager.ts'
 import { PACKAGED_UNITS } from './unit-file.ts'
 
 const GUARD_POLL_MS = 100
+const FALLBACK_DELAY_MS = 300
 /** With random names, a file that moves between two directories could vanish from both. */
 const POWER_CUTS = CRASH_POLICIES.filter(({ names }) => names !== 'random')
 
@@ -179,7 +181,7 @@ export class ModelMachine {
   }
 
   #hostUnits(caller: ModelProcess): HostUnits {
-    const { manager, enabled } = this
+    const { manager, enabled, files } = this
     return {
       systemdVersion: async () => SYSTEMD_VERSION,
       units: async <const Names extends readonly string[]>(...names: Names) =>
@@ -204,23 +206,34 @@ export class ModelMachine {
       startTransient: (service, command, stopSignal) =>
         manager.startTransient(service, `ExecStart=${command.join(' ')}\nKillSignal=${stopSignal}`),
       startGuard: (guard, path, service) =>
-        manager.startTransient(guard, 'KillSignal=SIGKILL', guardProgram(caller, path, service)),
+        startAfter(caller, guard, async () => {
+          await files.remove(path)
+          await manager.restart(service)
+        }),
+      startFallback: (guard, path, ifPresent, ifAbsent) =>
+        startAfter(caller, guard, async ({ timers }) => {
+          await sleep(timers, FALLBACK_DELAY_MS)
+          await manager.start((await files.stat(path)) ? ifPresent : ifAbsent)
+        }),
     }
   }
 }
 
-function guardProgram(watched: ModelProcess, path: string, service: string): UnitProgram {
-  const { files, manager } = watched.machine
-  return async ({ process }) => {
+/** Starts a unit that does its work once a process has ended. */
+function startAfter(
+  watched: ModelProcess,
+  unit: string,
+  work: (io: Io) => Promise<void>,
+): Promise<void> {
+  return watched.machine.manager.startTransient(unit, 'KillSignal=SIGKILL', async ({ process }) => {
     const poll = async (): Promise<void> => {
       if (watched.isAlive) return void process.io.timers.after(GUARD_POLL_MS, poll)
-      await files.remove(path)
-      await manager.restart(service).catch(() => {})
+      await work(process.io).catch(() => {})
       process.exit()
     }
     void poll()
     return () => process.exit()
-  }
+  })
 }
 
 function installedImage(): MachineImage {
