@@ -6,13 +6,14 @@
  */
 import { isNamedSession, isReadable, SHORT_ID_LENGTH } from './key-shapes.ts'
 import { recognizeKey } from './known-keys.ts'
+import { SESSION_NAME } from './possible-sessions.ts'
 
 const HIDDEN = '...'
 const TOKEN = new RegExp(`[\\w,+/=%-]{${SHORT_ID_LENGTH},}`, 'g')
 const LEADING_WORDS = /^([a-z]{3,15}[_/-])*/
 /** A long run of letters or digits passes for a word or a number, and so can a UUID. */
 const READABLE_ID = new RegExp(`[A-Za-z0-9]{${SHORT_ID_LENGTH}}|(-[0-9a-f]{4}){3}-`, 'i')
-const LAST_PART = /[A-Za-z0-9]+$/
+const PART = /[A-Za-z0-9]+/g
 
 /** @param key A key, a prefix, or a line that names one. */
 export function withoutIds(key: string): string {
@@ -23,5 +24,11 @@ export function withoutIds(key: string): string {
     return isReadable(token) && !READABLE_ID.test(rest) ? token : words + HIDDEN
   })
   if (known) return hidden + HIDDEN
-  return hidden === key && isNamedSession(key) ? key.replace(LAST_PART, HIDDEN) : hidden
+  if (hidden !== key || !isNamedSession(key)) return hidden
+  // The ID is short. It is the last part, or a part with a digit after the session's name.
+  const nameAt = key.search(SESSION_NAME)
+  return key.replace(PART, (part, at: number) => {
+    const isId = at + part.length === key.length || (at > nameAt && /\d/.test(part))
+    return isId ? HIDDEN : part
+  })
 }

@@ -14,7 +14,8 @@ import {
 import { type KnownKey, recognizeKey } from '../../protocol/programs/known-keys.ts'
 import { SESSION_NAME } from '../../protocol/programs/possible-sessions.ts'
 import { ANY_ID } from '../../protocol/programs/session-values.ts'
-import { FOREIGN_SHARE_MAX } from '../memcached/key-groups.ts'
+import { Siblings } from './siblings.ts'
+import { type DerivedEntry, Tally } from './tally.ts'
 
 /** The narrowest first. */
 const ALPHABETS: readonly Alphabet[] = [
@@ -34,30 +35,21 @@ const HEX = /^[0-9a-f]+$/
 const DECIMAL = /^\d+$/
 /** An ID that is a number loses its leading zeros. Dancer's ID is several decimal numbers. */
 const LENGTH_SPREAD = { decimal: 8, other: 3 } as const
-/** A number or an ID in a prefix, which may be that of a user. */
-const VARIABLE = /[A-Za-z0-9]*\d[A-Za-z0-9]*/g
+/** A number or an ID in a prefix, which may be that of a user. The word before a number is fixed. */
+const VARIABLE =
+  /(?<=[A-Za-z])\d+(?![A-Za-z0-9])|(?<![A-Za-z0-9])(?![A-Za-z]+\d+(?![A-Za-z0-9]))[A-Za-z]*\d[A-Za-z0-9]*/g
+/** Each of these sets one alphabet of 64 characters apart: standard base64, PHP's and base64url. */
+const TELLING_CHARACTERS = ['+', ',', '_']
 /** Of the keys with other users' prefixes, so many groups are remembered. */
 const GROUPS_MAX = 10_000
-
-export interface DerivedEntry {
-  readonly prefix: string
-  /** Present if the entry is this form, instead of the prefix. */
-  readonly form?: string
-  /** How many keys the entry matches, and how many of those do not look like the session's key. */
-  readonly count: number
-  readonly foreignCount: number
-  /** Whether those are more than chance explains. */
-  readonly isShared: boolean
-  /** How many keys that look like the session's key the entry misses. */
-  readonly missedCount: number
-  /** Whether the entry has a number that may differ for other users. */
-  readonly mayMissOthers: boolean
-}
 
 /** Keys with one prefix, length and alphabet. An entry matches all of them or none, so one stands for all. */
 export interface KeyGroup {
   readonly key: string
+  /** 0 for a key that does not exist, but that a later user may get. */
   count: number
+  /** Present if the keys do not have the session's own prefix. */
+  readonly otherPrefix?: string
 }
 
 interface NeighbourGroup extends KeyGroup {
@@ -67,36 +59,6 @@ interface NeighbourGroup extends KeyGroup {
   readonly isSimilar: boolean
   /** Whether their IDs are also about as long as the session's, and as much like a digest. */
   readonly isKin: boolean
-}
-
-class Tally {
-  readonly prefix: string
-  readonly form: KeyForm | null
-  similarCount = 0
-  foreignCount = 0
-
-  constructor(prefix: string, form: KeyForm | null = null) {
-    this.prefix = prefix
-    this.form = form
-  }
-
-  get isShared(): boolean {
-    return this.foreignCount > FOREIGN_SHARE_MAX * this.similarCount
-  }
-
-  matches(key: string): boolean {
-    return this.form ? this.form.matches(key) : key.startsWith(this.prefix)
-  }
-
-  add(key: string, isSimilar: boolean, count = 1): void {
-    if (this.matches(key)) this[isSimilar ? 'similarCount' : 'foreignCount'] += count
-  }
-
-  entry(missedCount: number, mayMissOthers: boolean): DerivedEntry {
-    const { prefix, form, similarCount, foreignCount, isShared } = this
-    const counts = { count: similarCount + foreignCount, foreignCount, isShared }
-    return { prefix, ...(form && { form: form.text }), ...counts, missedCount, mayMissOthers }
-  }
 }
 
 export class Neighbours {
@@ -114,6 +76,7 @@ export class Neighbours {
   readonly #known: Tally | null
   /** The keys of about the same length. */
   readonly #groups = new Map<string, NeighbourGroup>()
+  readonly #siblings: Siblings
 
   constructor(key: string, idStart: number, known: KnownKey | null) {
     const prefix = key.slice(0, idStart)
@@ -125,6 +88,16 @@ export class Neighbours {
     this.#own = new Tally(prefix)
     this.#common = new Tally(names[0] ?? '')
     this.#known = known && new Tally(known.prefix, KeyForm.parse(known.form ?? ''))
+    this.#siblings = new Siblings(known ? '' : prefix, (tail) => this.#isKin(tail))
+  }
+
+  #isSimilar(tail: string): boolean {
+    return outlineOf(tail) === outlineOf(this.#tail) && !isReadable(tail)
+  }
+
+  #isKin(tail: string): boolean {
+    if (Math.abs(tail.length - this.#tail.length) > this.#spread) return false
+    return HEX.test(tail) === HEX.test(this.#tail) && this.#isSimilar(tail)
   }
 
   /** Call for each key of the store. */
@@ -134,32 +107,71 @@ export class Neighbours {
       const isRandom = known.form && !isReadable(key.slice(known.prefix.length))
       known.add(key, isRandom ?? recognizeKey(key) !== null)
     }
+    this.#siblings.add(key)
     if (!key.startsWith(this.#common.prefix)) return
     const isOwn = key.startsWith(this.#own.prefix)
     const start = isOwn ? this.#own.prefix : this.#anyUsersPrefix.exec(key)?.[0]
     const tail = key.slice(start?.length ?? key.length)
-    const isSimilar = outlineOf(tail) === outlineOf(this.#tail) && !isReadable(tail)
+    const isSimilar = this.#isSimilar(tail)
     for (const tally of [this.#own, this.#common]) tally.add(key, isSimilar)
     // A form can reach one spread beyond the kin.
     const distance = Math.abs(tail.length - this.#tail.length)
     if (start === undefined || distance > 2 * this.#spread) return
-    const isKin = isSimilar && distance <= this.#spread && HEX.test(tail) === HEX.test(this.#tail)
+    const isKin = this.#isKin(tail)
     const alphabet = ANY_LENGTH.findIndex((form) => form.matches(tail))
     const name = `${tail.length} ${alphabet} ${isSimilar} ${isKin} ${start}`
     const group = this.#groups.get(name)
     if (group) group.count++
     else if (isOwn || (isKin && this.#groups.size < GROUPS_MAX))
-      this.#groups.set(name, { key, count: 1, isOwn, isSimilar, isKin })
+      this.#groups.set(name, {
+        key,
+        count: 1,
+        isOwn,
+        isSimilar,
+        isKin,
+        ...(!isOwn && { otherPrefix: start }),
+      })
   }
 
-  /** The same key of other users. A number stands for those of shorter numbers too, even if there are none yet. */
+  /** The same key of other users, and of the users who may come. */
   get kin(): KeyGroup[] {
     const found = [...this.#groups.values()].filter(
       ({ key, isKin }) => isKin && (this.#known?.matches(key) ?? true),
     )
-    const isNumber = this.#form(found)?.form?.alphabet === 'digits' && !this.#known
-    const mayBeShorter = isNumber && this.#tail.length > SHORT_ID_LENGTH
-    return mayBeShorter ? [...found, { key: this.#key.slice(0, -1), count: 0 }] : found
+    if (this.#known) return found
+    const hasOtherUsers = found.some(({ isOwn }) => !isOwn)
+    const siblings = hasOtherUsers ? [] : (this.#siblings.found?.groups ?? [])
+    const isNumber = this.#form(found)?.form?.alphabet === 'digits'
+    const mayBeShorter =
+      (isNumber || this.#mayHaveOtherLengths) && this.#tail.length > SHORT_ID_LENGTH
+    const shorter = this.#key.slice(0, -1)
+    const later = [
+      ...(mayBeShorter ? [shorter] : []),
+      ...(this.#mayHaveOtherCharacters ? TELLING_CHARACTERS.map((each) => shorter + each) : []),
+    ]
+    return [...found, ...siblings, ...later.map((key) => ({ key, count: 0 }))]
+  }
+
+  get #ownKin(): NeighbourGroup[] {
+    return [...this.#groups.values()].filter(({ isOwn, isKin }) => isOwn && isKin)
+  }
+
+  /** Whether the IDs are too few to show all of their characters. */
+  get #areFew(): boolean {
+    return keyCountOf(this.#ownKin) * this.#tail.length < ALNUM_CHARACTERS_MIN
+  }
+
+  /** An ID in one case may be a number in base 36, as Jetty's is. A digest has a usual length. */
+  get #mayHaveOtherLengths(): boolean {
+    const isDigest = HEX.test(this.#tail) && this.#tail.length % 8 === 0
+    return this.#areFew && /^[a-z0-9]+$/.test(this.#tail) && !isDigest
+  }
+
+  get #mayHaveOtherCharacters(): boolean {
+    const isOpen = ({ key }: KeyGroup): boolean =>
+      /^[A-Za-z0-9-]+$/.test(key.slice(this.#own.prefix.length))
+    const hasBothCases = /[a-z]/.test(this.#tail) && /[A-Z]/.test(this.#tail)
+    return this.#areFew && hasBothCases && this.#ownKin.every(isOpen)
   }
 
   /** null if no entry can select the session's key without naming an ID. */
@@ -172,17 +184,23 @@ export class Neighbours {
     if (hasOtherUsers && isUsable(common)) return common.entry(0, false)
     // An ID that begins the keys of several sessions, and no other ID, names the installation.
     if (ANY_ID.test(own.prefix) && (hasOtherUsers || own.similarCount < 2)) return null
-    const kin = [...this.#groups.values()].filter(({ isOwn, isKin }) => isOwn && isKin)
+    const siblings = hasOtherUsers ? null : this.#siblings.found
+    if (siblings?.head && isUsable(siblings.head)) return siblings.head.entry(0, false)
+    const kin = this.#ownKin
     const form = this.#form(kin)
     const missedCount = keyCountOf(kin.filter(({ key }) => !form?.matches(key)))
     const isFormUnsure =
-      !form?.form || missedCount > 0 || form.form.idLengthMax > form.form.idLength
+      !form?.form ||
+      missedCount > 0 ||
+      this.#mayHaveOtherCharacters ||
+      (form.form.idLengthMax > form.form.idLength && !this.#mayHaveOtherLengths)
     const areAllKin = keyCountOf(kin) === own.similarCount
     const prefersPrefix =
       isUsable(own) && (SESSION_NAME.test(own.prefix) || !form || (isFormUnsure && areAllKin))
     const mayMissOthers = !hasOtherUsers && own.similarCount < 2 && own.prefix !== common.prefix
-    if (form && !prefersPrefix) return form.entry(missedCount + otherUsersCount, mayMissOthers)
-    return own.prefix === '' ? null : own.entry(otherUsersCount, mayMissOthers)
+    const othersCount = otherUsersCount + keyCountOf(siblings?.groups ?? [])
+    if (form && !prefersPrefix) return form.entry(missedCount + othersCount, mayMissOthers)
+    return own.prefix === '' ? null : own.entry(othersCount, mayMissOthers)
   }
 
   /** An alphabet that is too narrow would miss later sessions, so a few IDs do not rule out a wider alphabet. */
@@ -213,12 +231,13 @@ export class Neighbours {
       .map((key) => key.length - prefix.length)
     const [least, greatest] = [Math.min(...lengths), Math.max(...lengths)]
     const isDecimal = alphabet === 'digits'
+    const mayDiffer = this.#mayHaveOtherLengths
     const roomy = Math.max(
       SHORT_ID_LENGTH,
       isDecimal ? greatest - this.#spread : least - this.#spread,
     )
-    const min = isDecimal || least < greatest ? Math.min(least, roomy) : least
-    const max = greatest + (isDecimal ? LENGTH_SPREAD.other : 0)
+    const min = isDecimal || mayDiffer || least < greatest ? Math.min(least, roomy) : least
+    const max = greatest + (isDecimal || mayDiffer ? LENGTH_SPREAD.other : 0)
     const form = KeyForm.parse(new KeyForm(prefix, alphabet, min, max).text)
     return form?.matches(this.#key) ? form : null
   }

@@ -11,7 +11,7 @@ import { escapeKey } from '../../protocol/escaped-key.ts'
 import { textOf } from '../../protocol/latin1.ts'
 import { SHORT_ID_LENGTH } from '../../protocol/programs/key-shapes.ts'
 import { needsKeeping } from '../../protocol/programs/known-keys.ts'
-import { withCompanions } from '../../protocol/programs/session-values.ts'
+import { ANY_ID, withCompanions } from '../../protocol/programs/session-values.ts'
 import { counted } from '../../protocol/words.ts'
 import { EvictionRule, possibleSessionsUnder } from '../../server/keystore/evictable.ts'
 import type { Cookie } from './cookie.ts'
@@ -47,7 +47,8 @@ export function isSafe(session: FoundSession, { lists, isCacheMode }: Modes): bo
 
 function unkeptOf({ key, kin }: FoundSession, lists: EvictionLists): KeyGroup[] {
   const rule = new EvictionRule(lists)
-  return [{ key, count: 0 }, ...kin].filter((group) => rule.allowsKey(group.key))
+  const sessions = kin.filter((group) => !group.otherPrefix || !isNamedCache(group.key, lists))
+  return [{ key, count: 0 }, ...sessions].filter((group) => rule.allowsKey(group.key))
 }
 
 /** Whether the operator has said that a key is cache. Nothing else shows that a session can do without it. */
@@ -90,11 +91,13 @@ export function describeSurvival(session: FoundSession, modes: Modes): string {
   const unkept = unkeptOf(session, lists)
   if (unkept.length > 0 && unkept[0]?.key !== key) {
     const count = keyCountOf(unkept)
-    const others =
-      count > 0
-        ? `the entries miss ${counted(count, 'similar key')}`
-        : 'the entries miss a shorter ID'
-    return `The key ${name} is kept, but ${others}, so a flush can log other users out.`
+    if (count === 0)
+      return `The key ${name} is kept, but the entries miss an ID of another length or with other characters, so a flush may log later users out. A few more sessions would show which IDs there are.`
+    const prefixes = [...new Set(unkept.flatMap(({ otherPrefix }) => otherPrefix ?? []))]
+    const isOneCache = prefixes.length === 1 && !ANY_ID.test(prefixes.join())
+    const [command] = isOneCache ? commandsFor([['except --add', prefixes.map(escapeKey)]]) : []
+    const ifCache = command ? ` If those keys are cache, say so with ${command}` : ''
+    return `The key ${name} is kept, but the entries miss ${counted(count, 'similar key')}, so a flush can log other users out.${ifCache}`
   }
   if (unkept.length === 0)
     return `The key ${name} survives a restart, but a flush removes it, because cache mode is off.${copy}`

@@ -123,7 +123,7 @@ test("neither the cookie's name nor the shared part of two UUIDs finds a key", a
 test('one session does not narrow the alphabet', async () => {
   for (const [id, form] of [
     ['Zk3pv9XqA2Mc7Lz8B4nT6r0Wy5uE1aSd', '{base64url:32}'],
-    [base32(1), '{alnum:26}'],
+    [base32(1), '{alnum:23-29}'],
     ['Zk3pv9XqA2Mc7Lz8B4n,6r0Wy5uE1aSd', '{php64:32}'],
   ] as const)
     expect(await find(encodeURIComponent(id), [id])).toMatchObject([{ entry: { form } }])
@@ -210,7 +210,7 @@ const keeping = (lists: object) => ({ ...VOLATILE, lists: { ...VOLATILE.lists, .
 
 test.each([
   ['some users have', 35, 'miss 5 similar keys'],
-  ['nobody has yet', 36, 'miss a shorter ID'],
+  ['nobody has yet', 36, 'miss an ID of another length'],
 ])('an entry must cover the shorter numbers that %s', async (_, length, text) => {
   const ids = many(20, (at) =>
     BigInt(`0x7${hex(at)}`)
@@ -276,3 +276,38 @@ test.each(['app_', 'app:'])(
     expect(entry?.form).toBe(`${prefix}{base32:26}`)
   },
 )
+
+test("other users' sessions count even if their names have no digit", async () => {
+  const keys = ['alice', 'bob', 'carol'].map((name) => `session:${name}:${hex(name)}`)
+  const session = await findOne(hex('alice'), [...keys, ...PAGES])
+  const narrow = keeping({ keep: ['session:alice:'] })
+  expect(isProven([session], narrow)).toBe(false)
+  expect(commandsToKeep(session, narrow)).toEqual(['raftcached config keep --add session:'])
+})
+
+test('a prefix with many keys is no user, and the operator can name one with few as cache', async () => {
+  const pages = (count: number) => many(count, (at) => `app:page:${hex(`p${at}`)}`)
+  const lists = { keep: ['app:sess:'] }
+  const among = (count: number) => findOne(hex(0), [`app:sess:${hex(0)}`, ...pages(count)])
+  expect(isProven([await among(50)], keeping(lists))).toBe(true)
+  const session = await among(2)
+  expect(describeSurvival(session, keeping(lists))).toContain('config except --add app:page:')
+  expect(isProven([session], keeping({ ...lists, except: ['app:page:'] }))).toBe(true)
+})
+
+test('a digit in the prefix does not make every digest a session', async () => {
+  const keys = [...many(10, (at) => `shop2:${hex(at)}`), ...PAGES]
+  expect(isProven([await findOne(hex(0), keys)], keeping({ keep: ['shop2:'] }))).toBe(true)
+})
+
+test('one session proves neither the length nor the characters of later IDs', async () => {
+  const number = `node0${BigInt(`0x${hex(1)}`).toString(36)}`
+  const jetty = await findOne(number, [number])
+  expect(isProven([jetty], keeping({ keepId: [`{alnum:${number.length}}`] }))).toBe(false)
+  expect(jetty.entry?.form).toBe(`{alnum:${number.length - 3}-${number.length + 3}}`)
+  const id = 'Zk3Qx9LmP2vB7nRt5YwHc8JdF4gSa6Ue'
+  const mixed = await findOne(id, [`app:${id}`])
+  expect(isProven([mixed], keeping({ keepId: ['app:{base64url:32}'] }))).toBe(false)
+  expect(mixed.entry).toMatchObject({ prefix: 'app:' })
+  expect(isProven([mixed], keeping({ keep: ['app:'] }))).toBe(true)
+})
