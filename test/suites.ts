@@ -91,6 +91,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'compat/kubernetes/chart',
     'e2e/startup',
     'integration/start-watch',
+    'compat/package/firewall',
     'compat/package/join',
     'compat/package/restart',
     'compat/package/switch',

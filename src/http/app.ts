@@ -233,7 +233,7 @@ export async function listen(
     if (flags.hport !== undefined) throw error
     logger.warn(
       {},
-      `HTTP is disabled: ${explain(error)}; set --hport to another port, or to 0 for none`,
+      `HTTP is disabled: ${explain(error)}; free that port, or set --hport to 0 for none; another --hport would also offer the keys over HTTP`,
     )
     return null
   }

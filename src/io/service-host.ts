@@ -132,10 +132,12 @@ export interface PortHold {
 export interface HostFirewall {
   canHoldPorts(listeners: readonly Address[]): Promise<boolean>
   /**
-   * Makes the clients of a server wait. No reply that the server sends meanwhile ever arrives. The hold
-   * replaces an earlier hold without a gap, and ends by itself, no sooner than `forMs` after this call.
+   * Makes the clients of a server wait. The hold ends by itself, no sooner than `forMs` after this call,
+   * unless the server sends a reply after the call has returned.
    */
   holdPorts(hold: PortHold): Promise<void>
+  /** @returns false if the hold has ended. */
+  extendHold(forMs: number): Promise<boolean>
   /** It is no error if nothing is held. */
   releasePorts(): Promise<void>
 }

@@ -7,7 +7,7 @@
 import { pauseText } from '../admin/format.ts'
 import { sleep } from '../io/io.ts'
 import type { HostFiles } from '../io/service-host.ts'
-import type { ClientHold } from './holds/hold.ts'
+import { type ClientHold, STOP_MS } from './holds/hold.ts'
 import { updateJournal } from './journal.ts'
 import type { ProcedureRun } from './run.ts'
 import type { TimedPass, Transfer } from './transfer.ts'
@@ -24,6 +24,7 @@ const RETRY_MS = 2_000
 /** A cautious estimate, for the plan. */
 const INSPECTION_MS_PER_KEY = 0.005
 const TOO_SLOW = `clients are held for at most ${pauseText(HOLD_MS)}, and the last pass takes longer`
+const TOO_BUSY = 'the old server is too busy to finish its requests in time'
 
 /** The clients of the server that a switch stops. */
 export interface OldClients {
@@ -125,7 +126,8 @@ async function passUnderHold(
   if (why !== null) return why
   await transfer.pass(scope)
   if (clock.monotonicMs() >= endMs) return TOO_SLOW
-  const lossFromMs = clock.wallMs() + (await hold.extend())
+  const lossFromMs = clock.wallMs() + STOP_MS
+  if (!(await hold.extend())) return TOO_BUSY
   return clock.monotonicMs() < endMs ? { heldMs, lossFromMs, unlistedFromMs } : TOO_SLOW
 }
 

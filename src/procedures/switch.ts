@@ -58,7 +58,16 @@ export async function switchToRaftcached(
   await host.reload()
   const last = transfer && (await makeLastPass(run, transfer, clients))
   const close = (): Promise<void> => holdMemcached(host)
-  const { closingMs } = await switchServers(run, last, close, () => host.start(SOCKET))
+  const explainFailure = async (error: Error): Promise<never> => {
+    await clients.hold.release()
+    const [memcached] = await host.units(MEMCACHED)
+    if (memcached.id !== MEMCACHED || memcached.activeState !== 'active') throw error
+    throw new Error(
+      `the switch was called off, because the clients could not be held until memcached's stop, and memcached still serves: repeat the command when the machine is less busy (${error.message})`,
+    )
+  }
+  const open = (): Promise<void> => host.start(SOCKET).catch(explainFailure)
+  const { closingMs } = await switchServers(run, last, close, open)
   await host.start(SERVICE, 'queued')
   const boundMs = await readBoundMs(host)
   await recordLoss(host, last ?? {}, boundMs)

@@ -1,5 +1,5 @@
 /** The units and files in /run that last until a command ends. While any exists, so does the work directory. */
-import { RELEASE_COMMAND } from '../io/firewall.ts'
+import { FINALIZE_COMMAND, RELEASE_COMMAND } from '../io/firewall.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import { STAGED_SOCKET } from '../options/service-paths.ts'
 import { variableOf } from '../options/table.ts'
@@ -62,11 +62,14 @@ function overrideOf(unit: string): string {
  * Makes the next start of the socket take the port and the name of a held memcached. systemd binds the port
  * between the two groups of commands, and starts the service only after both. So clients wait in the backlog
  * during the slow reload, for which both services must be stopped; see `openSocket`.
+ *
+ * If the hold of the clients has ended early, memcached may have writes that the copy lacks, so the start fails.
  */
 export function overrideSocket(host: ServiceHost): Promise<void> {
   return addUnitFile(host, `${SOCKET}.d/${DROP_IN}`, [
     '[Socket]',
     `ExecStartPre=test -e ${HOLD_FILE}`,
+    `ExecStartPre=${FINALIZE_COMMAND}`,
     `ExecStartPre=systemctl stop --job-mode=ignore-dependencies ${MEMCACHED}`,
     `ExecStartPost=-${RELEASE_COMMAND}`,
     `ExecStartPost=-sh -c 'date +%%s%%3N >${BOUND_FILE}'`,

@@ -6,7 +6,7 @@ import { sleep, type Timer } from '../../io/io.ts'
 import type { MemcachedLink } from '../../transfer/memcached/link.ts'
 import type { RunningMemcached } from '../memcached.ts'
 import type { ProcedureRun } from '../run.ts'
-import { type ClientHold, MEMCACHED_STOP_MS } from './hold.ts'
+import { type ClientHold, STOP_MS } from './hold.ts'
 
 /** Opening more would take longer than a hold. */
 const CONNECTIONS_MAX = 2_048
@@ -64,9 +64,9 @@ export class ConnectionHold implements ClientHold {
     return this.#why
   }
 
-  async extend(): Promise<number> {
-    this.#releaseAfter(MEMCACHED_STOP_MS)
-    return MEMCACHED_STOP_MS
+  async extend(): Promise<boolean> {
+    this.#releaseAfter(STOP_MS)
+    return true
   }
 
   async release(): Promise<void> {

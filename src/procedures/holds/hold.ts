@@ -1,7 +1,7 @@
 /** Keeps the old server from acknowledging writes during the last pass. */
 
-/** systemd kills memcached within this time, even on a busy machine. */
-export const MEMCACHED_STOP_MS = 2_000
+/** The old server stops within this time. A member first leaves its cluster. */
+export const STOP_MS = 60_000
 
 /** A hold ends by itself, no sooner than the given time after its call. */
 export interface ClientHold {
@@ -14,7 +14,7 @@ export interface ClientHold {
    * @returns why it has failed this time; null on success.
    */
   begin(forMs: number): Promise<string | null>
-  /** Lets the hold last until the server has stopped. @returns the new time limit. */
-  extend(): Promise<number>
+  /** Lets the hold last until the server has stopped. @returns false if it has ended already. */
+  extend(): Promise<boolean>
   release(): Promise<void>
 }

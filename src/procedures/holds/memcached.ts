@@ -3,7 +3,10 @@
 import type { RunningMemcached } from '../memcached.ts'
 import type { ProcedureRun } from '../run.ts'
 import { ConnectionHold } from './connections.ts'
-import { type ClientHold, MEMCACHED_STOP_MS } from './hold.ts'
+import type { ClientHold } from './hold.ts'
+
+/** systemd has to begin the switch within this time, and then takes over the hold; see `overrideSocket`. */
+const SWITCH_BEGIN_MS = 2_000
 
 export async function holdOfMemcached(
   run: ProcedureRun,
@@ -19,10 +22,7 @@ export async function holdOfMemcached(
       await host.holdPorts({ listeners, exempt: await memcached.peer.openLinks(), forMs })
       return null
     },
-    async extend() {
-      await host.holdPorts({ listeners, exempt: [], forMs: MEMCACHED_STOP_MS })
-      return MEMCACHED_STOP_MS
-    },
+    extend: () => host.extendHold(SWITCH_BEGIN_MS),
     release: () => host.releasePorts(),
   }
 }

@@ -6,10 +6,8 @@ import { PAUSE_WRITES } from '../../protocol/memcached/requests.ts'
 import { MemcachedLink } from '../../transfer/memcached/link.ts'
 import { shownReply } from '../../transfer/memcached/requests.ts'
 import type { ProcedureRun } from '../run.ts'
-import type { ClientHold } from './hold.ts'
+import { type ClientHold, STOP_MS } from './hold.ts'
 
-/** A member leaves its cluster before it stops. */
-const SERVER_STOP_MS = 60_000
 const POLL_MS = 2
 
 export function holdOfServer(run: ProcedureRun, listener: ListenPoint): ClientHold {
@@ -40,7 +38,7 @@ export function holdOfServer(run: ProcedureRun, listener: ListenPoint): ClientHo
       }
       return 'the server takes too long to finish its writes'
     },
-    extend: () => pause(SERVER_STOP_MS).then(() => SERVER_STOP_MS),
+    extend: () => pause(STOP_MS).then(() => true),
     release,
   }
 }

@@ -9,12 +9,20 @@ interface Timing {
   /** For each pass under a hold. */
   readonly heldMs?: number[]
   readonly extensionMs?: number
+  readonly lateReplies?: number
   readonly why?: string
   readonly isLossAccepted?: boolean
 }
 
 /** Makes a last pass in which every step takes the given time. */
-async function trace({ rehearsalMs = 10, heldMs = [], extensionMs = 0, why, ...rest }: Timing) {
+async function trace({
+  rehearsalMs = 10,
+  heldMs = [],
+  extensionMs = 0,
+  why,
+  lateReplies = 0,
+  ...rest
+}: Timing) {
   const steps: string[] = []
   let nowMs = 0
   const step = async (name: string, ms = 0) => {
@@ -45,7 +53,7 @@ async function trace({ rehearsalMs = 10, heldMs = [], extensionMs = 0, why, ...r
   const hold: ClientHold = {
     whyImpossible: async () => why ?? null,
     begin: () => step('hold').then(() => null),
-    extend: () => step('extend', extensionMs).then(() => 2_000),
+    extend: () => step('extend', extensionMs).then(() => lateReplies-- <= 0),
     release: () => step('release'),
   }
   const last = await makeLastPass(run as unknown as ProcedureRun, transfer as unknown as Transfer, {
@@ -101,5 +109,12 @@ test.each([
   expect(forecastLoss(why, listingMs, keyCount)).toEqual({
     text: text && expect.stringMatching(text),
     isOfAllWrites,
+  })
+})
+
+test('a hold that a late reply has ended is repeated', async () => {
+  expect(await trace({ lateReplies: 1 })).toEqual({
+    steps: 'converge hold pass extend release converge hold pass extend',
+    isLossless: true,
   })
 })

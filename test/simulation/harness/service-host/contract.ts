@@ -30,7 +30,9 @@ import {
   guardPort,
   holdMemcached,
   overrideService,
+  overrideSocket,
   removeOverride,
+  removeTemporaries,
   STOP_AT_ONCE,
 } from '../../../../src/procedures/temporaries.ts'
 
@@ -118,6 +120,7 @@ export const HOST_CONTRACT: readonly ContractCase[] = [
       const hold = { listeners: [PORT], exempt: await peer.openLinks() }
       ok(await host.canHoldPorts([PORT]))
       await host.holdPorts({ ...hold, forMs: WAIT_MS })
+      ok(await host.extendHold(WAIT_MS))
       equal(await askPort(host, 300), 'timeout')
       await peer.list([''], () => {})
       equal((await peer.facts()).itemCount, 0)
@@ -126,6 +129,21 @@ export const HOST_CONTRACT: readonly ContractCase[] = [
       equal(await askPort(host), 'MN')
       await host.holdPorts({ ...hold, forMs: 500 })
       equal(await askPort(host), 'MN')
+      equal(await host.extendHold(WAIT_MS), false)
+    },
+  },
+  {
+    title: 'the socket does not stop memcached once the hold has ended',
+    async check(host) {
+      await overrideSocket(host)
+      await host.reload()
+      await host.holdPorts({ listeners: [PORT], exempt: [], forMs: 1 })
+      await holdMemcached(host)
+      await sleep(host.io.timers, 100)
+      await rejects(host.start(SOCKET))
+      equal(await askPort(host), 'MN')
+      await removeTemporaries(host)
+      equal((await host.units(MEMCACHED))[0].activeState, 'active')
     },
   },
   {

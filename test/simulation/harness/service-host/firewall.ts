@@ -5,6 +5,7 @@ import type { SimStream } from '../environment/network.ts'
 import type { ModelProcess } from './process.ts'
 
 const POLL_MS = 10
+const FINAL_MS = 60_000
 
 export class ModelFirewall {
   isInstalled = true
@@ -12,16 +13,20 @@ export class ModelFirewall {
   /** The clients' ends. */
   #exempt: ReadonlySet<Stream | null> = new Set()
 
-  /** The model has no port numbers for clients, so it exempts the caller's open streams, or none. */
+  /** The model has no port numbers for clients, so it exempts the caller's open streams. */
   of(caller: ModelProcess): HostFirewall {
     const { world, network } = caller.machine
     return {
       canHoldPorts: async () => this.isInstalled,
-      holdPorts: async ({ exempt, forMs }) => {
+      holdPorts: async ({ forMs }) => {
         if (!this.isInstalled) throw new Error('spawn nft ENOENT')
         this.#untilMs = world.nowMs + forMs
         this.#exempt = new Set(network.streams.values().filter((each) => caller.owns(each)))
-        if (exempt.length === 0) this.#exempt = new Set()
+      },
+      extendHold: async (forMs) => {
+        if (this.#untilMs <= world.nowMs) return false
+        this.#untilMs = world.nowMs + forMs
+        return true
       },
       releasePorts: async () => this.release(),
     }
@@ -29,6 +34,15 @@ export class ModelFirewall {
 
   release(): void {
     this.#untilMs = 0
+  }
+
+  /** @returns false if a hold has expired without a release. */
+  finalize(nowMs: number): boolean {
+    if (this.#untilMs === 0) return true
+    if (this.#untilMs <= nowMs) return false
+    this.#untilMs = nowMs + FINAL_MS
+    this.#exempt = new Set()
+    return true
   }
 
   /** @returns a handler of the stream's data, which keeps that data back during a hold. */

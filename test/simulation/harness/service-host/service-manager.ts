@@ -2,6 +2,7 @@
  * A model of systemd during one boot. It reads the packaged units, and knows only the settings on which the
  * procedures rely. contract.ts compares it with the real systemd.
  */
+import { FINALIZE_COMMAND } from '../../../../src/io/firewall.ts'
 import { type Address, sleep } from '../../../../src/io/io.ts'
 import { parseListener } from '../../../../src/io/listen-points.ts'
 import type { UnitState } from '../../../../src/io/service-host.ts'
@@ -211,7 +212,10 @@ export class ModelManager {
       const [first = '', ...rest] = words
       const dateFile = /date \+%%s%%3N >([^']+)/.exec(line)?.[1]
       if (dateFile) await host.writeFile(dateFile, `${Math.ceil(io.clock.wallMs())}`)
-      else if (line.includes('nft ')) await host.releasePorts()
+      else if (line === FINALIZE_COMMAND) {
+        if (!this.#machine.firewall.finalize(this.#machine.world.nowMs))
+          throw new Error(`${line} failed`)
+      } else if (line.includes('nft ')) await host.releasePorts()
       else if (program === 'rm') for (const path of words) await host.remove(path)
       else if (first === 'stop') await host.stop(rest.join())
       else if (first === 'enable') await host.enable(...rest)

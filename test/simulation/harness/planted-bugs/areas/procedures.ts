@@ -58,7 +58,11 @@ export const PROCEDURE_BUGS: Bugs = {
     what: 'memcached acknowledges logouts after the last pass',
     plan: ['procedures', 'takeover of a large cache'],
     trips: 'no logout is undone',
-    edit: ['procedures/holds/memcached.js', 'forMs: MEMCACHED_STOP_MS', 'forMs: 0'],
+    edit: [
+      'procedures/holds/memcached.js',
+      'host.extendHold(SWITCH_BEGIN_MS)',
+      'host.releasePorts().then(() => true)',
+    ],
   },
   'takeover-hangs': {
     what: 'a takeover never ends',
