@@ -10,9 +10,12 @@ import { formOf, TOMCAT_KEY } from './session-values.ts'
 const ID_LENGTH_MIN = 20
 /** 64 bits in hexadecimal. A key of that length needs a cookie or an entry to show that it is a session. */
 export const SHORT_ID_LENGTH = 16
+/** An ID that is a number loses its leading zeros. Dancer's ID is several decimal numbers. */
+export const LENGTH_SPREAD = { decimal: 8, other: 3 } as const
 const OUTLINES: readonly (readonly [Alphabet, RegExp])[] = [
   ['tomcat', TOMCAT_KEY],
   ['uuid', /^(.*)([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})$/is],
+  ['digits', /^(|.*[^A-Za-z0-9])(\d{20,})$/s],
   ['hex', /^(.*?)([0-9a-f]{20,})$/s],
   ['base64url', /^(.*?)([\w-]{20,})$/s],
   ['php64', /^()([A-Za-z0-9,-]{20,})$/],
@@ -60,7 +63,7 @@ export function shapesOf<T extends { readonly key: string }>(sample: readonly T[
     if (!outline) continue
     const [alphabet, pattern] = outline
     const [, prefix = '', id = ''] = pattern.exec(member.key) ?? []
-    const name = `${alphabet} ${id.length} ${prefix}`
+    const name = `${alphabet} ${alphabet === 'digits' ? '' : id.length} ${prefix}`
     const group = groups.get(name) ?? { alphabet, prefix, ids: [], members: [] }
     groups.set(name, group)
     group.ids.push(id)
@@ -74,9 +77,15 @@ export function shapesOf<T extends { readonly key: string }>(sample: readonly T[
     .sort((a, b) => b.members.length - a.members.length)
 }
 
-/** @param ids They have the same length. */
+/** @param ids They have the same length, unless they are numbers. */
 function narrowed(prefix: string, alphabet: Alphabet, ids: readonly string[]): KeyForm | null {
   const [first = ''] = ids
+  if (alphabet === 'digits') {
+    const lengths = ids.map(({ length }) => length)
+    const [least, greatest] = [Math.min(...lengths), Math.max(...lengths)]
+    const min = Math.min(least, Math.max(SHORT_ID_LENGTH, greatest - LENGTH_SPREAD.decimal))
+    return formOf(prefix, alphabet, min, greatest + LENGTH_SPREAD.other)
+  }
   if (alphabet !== 'base64url') return formOf(prefix, alphabet, first.length)
   const name = ids.length < SHARED_NAME_KEYS_MIN ? '' : sharedName(ids)
   const characters = ids.map((id) => id.slice(name.length)).join('')

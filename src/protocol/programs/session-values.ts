@@ -129,8 +129,14 @@ export const ANY_ID =
   /(?=[A-Za-z]*\d)[A-Za-z0-9]{20}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-|(?=(?:[\w-]*?[a-z\d][A-Z]){3})[\w-]{22}/
 
 /** @returns null if the prefix does not suit a form. */
-export function formOf(prefix: string, alphabet: Alphabet, idLength: number): KeyForm | null {
-  return ANY_ID.test(prefix) ? null : KeyForm.parse(new KeyForm(prefix, alphabet, idLength).text)
+export function formOf(
+  prefix: string,
+  alphabet: Alphabet,
+  idLength: number,
+  idLengthMax = idLength,
+): KeyForm | null {
+  const { text } = new KeyForm(prefix, alphabet, idLength, idLengthMax)
+  return ANY_ID.test(prefix) ? null : KeyForm.parse(text)
 }
 
 /** The forms of the other keys without which these sessions are invalid, or have no backup. */

@@ -9,6 +9,7 @@ import { type Alphabet, KeyForm } from '../../protocol/programs/key-forms.ts'
 import {
   ALNUM_CHARACTERS_MIN,
   isReadable,
+  LENGTH_SPREAD,
   SHORT_ID_LENGTH,
 } from '../../protocol/programs/key-shapes.ts'
 import { type KnownKey, recognizeKey } from '../../protocol/programs/known-keys.ts'
@@ -33,8 +34,6 @@ const ANY_LENGTH = ALPHABETS.map((name) =>
 const LONG_TOKEN = new RegExp(`[\\w,+/=-]{${SHORT_ID_LENGTH},}`, 'g')
 const HEX = /^[0-9a-f]+$/
 const DECIMAL = /^\d+$/
-/** An ID that is a number loses its leading zeros. Dancer's ID is several decimal numbers. */
-const LENGTH_SPREAD = { decimal: 8, other: 3 } as const
 /** A number or an ID in a prefix, which may be that of a user. The word before a number is fixed. */
 const VARIABLE =
   /(?<=[A-Za-z])\d+(?![A-Za-z0-9])|(?<![A-Za-z0-9])(?![A-Za-z]+\d+(?![A-Za-z0-9]))[A-Za-z]*\d[A-Za-z0-9]*/g
@@ -57,8 +56,9 @@ interface NeighbourGroup extends KeyGroup {
   readonly isOwn: boolean
   /** Whether their IDs are random, and have the same separators and words around them. */
   readonly isSimilar: boolean
-  /** Whether their IDs are also about as long as the session's, and as much like a digest. */
-  readonly isKin: boolean
+  /** Whether their IDs are also as much like a digest as the session's. */
+  readonly isAlike: boolean
+  readonly idLength: number
 }
 
 export class Neighbours {
@@ -74,7 +74,7 @@ export class Neighbours {
   readonly #common: Tally
   /** The keys of the program's entry, if the program is known. That entry beats any other. */
   readonly #known: Tally | null
-  /** The keys of about the same length. */
+  /** The keys with the session's prefix, and the kin with other users' prefixes. */
   readonly #groups = new Map<string, NeighbourGroup>()
   readonly #siblings: Siblings
 
@@ -114,46 +114,60 @@ export class Neighbours {
     const tail = key.slice(start?.length ?? key.length)
     const isSimilar = this.#isSimilar(tail)
     for (const tally of [this.#own, this.#common]) tally.add(key, isSimilar)
-    // A form can reach one spread beyond the kin.
-    const distance = Math.abs(tail.length - this.#tail.length)
-    if (start === undefined || distance > 2 * this.#spread) return
-    const isKin = this.#isKin(tail)
+    if (start === undefined || !(isOwn || this.#isKin(tail))) return
+    const isAlike = isSimilar && HEX.test(tail) === HEX.test(this.#tail)
+    const hasZero = tail.startsWith('0')
     const alphabet = ANY_LENGTH.findIndex((form) => form.matches(tail))
-    const name = `${tail.length} ${alphabet} ${isSimilar} ${isKin} ${start}`
+    const name = `${tail.length} ${alphabet} ${isSimilar} ${isAlike} ${hasZero} ${start}`
     const group = this.#groups.get(name)
     if (group) group.count++
-    else if (isOwn || (isKin && this.#groups.size < GROUPS_MAX))
+    else if (isOwn || this.#groups.size < GROUPS_MAX)
       this.#groups.set(name, {
         key,
         count: 1,
         isOwn,
         isSimilar,
-        isKin,
+        isAlike,
+        idLength: tail.length,
         ...(!isOwn && { otherPrefix: start }),
       })
   }
 
   /** The same key of other users, and of the users who may come. */
   get kin(): KeyGroup[] {
-    const found = [...this.#groups.values()].filter(
-      ({ key, isKin }) => isKin && (this.#known?.matches(key) ?? true),
-    )
+    const found = this.#foundKin.filter(({ key }) => this.#known?.matches(key) ?? true)
     if (this.#known) return found
     const hasOtherUsers = found.some(({ isOwn }) => !isOwn)
     const siblings = hasOtherUsers ? [] : (this.#siblings.found?.groups ?? [])
-    const isNumber = this.#form(found)?.form?.alphabet === 'digits'
+    const form = this.#form(this.#ownKin)?.form
+    const isNumber = form?.alphabet === 'digits'
     const mayBeShorter =
       (isNumber || this.#mayHaveOtherLengths) && this.#tail.length > SHORT_ID_LENGTH
     const shorter = this.#key.slice(0, -1)
+    const shortest = this.#key.slice(
+      0,
+      this.#own.prefix.length + (form?.idLength ?? this.#tail.length),
+    )
     const later = [
-      ...(mayBeShorter ? [shorter] : []),
+      ...(mayBeShorter ? [shorter, shortest] : []),
       ...(this.#mayHaveOtherCharacters ? TELLING_CHARACTERS.map((each) => shorter + each) : []),
     ]
     return [...found, ...siblings, ...later.map((key) => ({ key, count: 0 }))]
   }
 
   get #ownKin(): NeighbourGroup[] {
-    return [...this.#groups.values()].filter(({ isOwn, isKin }) => isOwn && isKin)
+    return this.#foundKin.filter(({ isOwn }) => isOwn)
+  }
+
+  /** The keys that are alike, and whose lengths lead to the session's in small steps. */
+  get #foundKin(): NeighbourGroup[] {
+    const alike = [...this.#groups.values()].filter(({ isAlike }) => isAlike)
+    const lengths = alike.map(({ idLength }) => idLength).sort((a, b) => a - b)
+    let [min, max] = [this.#tail.length, this.#tail.length]
+    for (const length of lengths) if (length <= max + this.#spread) max = Math.max(max, length)
+    for (const length of lengths.reverse())
+      if (length >= min - this.#spread) min = Math.min(min, length)
+    return alike.filter(({ idLength }) => idLength >= min && idLength <= max)
   }
 
   /** Whether the IDs are too few to show all of their characters. */
@@ -161,10 +175,11 @@ export class Neighbours {
     return keyCountOf(this.#ownKin) * this.#tail.length < ALNUM_CHARACTERS_MIN
   }
 
-  /** An ID in one case may be a number in base 36, as Jetty's is. A digest has a usual length. */
+  /** An ID in one case may be a number without leading zeros, in base 36 as Jetty's is, or in base 16. */
   get #mayHaveOtherLengths(): boolean {
-    const isDigest = HEX.test(this.#tail) && this.#tail.length % 8 === 0
-    return this.#areFew && /^[a-z0-9]+$/.test(this.#tail) && !isDigest
+    const start = this.#own.prefix.length
+    if (!HEX.test(this.#tail)) return this.#areFew && /^[a-z0-9]+$/.test(this.#tail)
+    return this.#areFew && !this.#ownKin.some(({ key }) => key[start] === '0')
   }
 
   get #mayHaveOtherCharacters(): boolean {
@@ -237,7 +252,8 @@ export class Neighbours {
       isDecimal ? greatest - this.#spread : least - this.#spread,
     )
     const min = isDecimal || mayDiffer || least < greatest ? Math.min(least, roomy) : least
-    const max = greatest + (isDecimal || mayDiffer ? LENGTH_SPREAD.other : 0)
+    const isWholeDigest = alphabet === 'hex' && greatest % 8 === 0
+    const max = greatest + (isDecimal || (mayDiffer && !isWholeDigest) ? LENGTH_SPREAD.other : 0)
     const form = KeyForm.parse(new KeyForm(prefix, alphabet, min, max).text)
     return form?.matches(this.#key) ? form : null
   }

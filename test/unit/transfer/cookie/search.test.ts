@@ -311,3 +311,17 @@ test('one session proves neither the length nor the characters of later IDs', as
   expect(mixed.entry).toMatchObject({ prefix: 'app:' })
   expect(isProven([mixed], keeping({ keep: ['app:'] }))).toBe(true)
 })
+
+test('IDs of many lengths are all kin', async () => {
+  const ids = many(200, (at) => `${base32(at)}${base32(-at - 1)}`.slice(0, 20 + (at % 21)))
+  const session = await findOne(ids[6] as string, ids)
+  expect(isProven([session], keeping({ keepId: ['{alnum:20-29}'] }))).toBe(false)
+  expect(session.entry).toMatchObject({ form: '{base32:17-40}', missedCount: 0 })
+})
+
+test('a few hexadecimal IDs may lack their leading zeros, unless one has any', async () => {
+  const fixed = keeping({ keepId: ['{hex:32}'] })
+  const id = `7${hex(1, 31)}`
+  expect(isProven([await findOne(id, [id])], fixed)).toBe(false)
+  expect(isProven([await findOne(id, [id, `0${hex(2, 31)}`])], fixed)).toBe(true)
+})
