@@ -31,6 +31,8 @@ export interface OldClients {
   readonly hold: ClientHold
   /** Whether the operator has agreed to a switch that can lose writes. */
   readonly isLossAccepted?: boolean
+  /** The same for new keys alone. */
+  readonly isLoginLossAccepted?: boolean
 }
 
 /** In Unix milliseconds. */
@@ -48,6 +50,7 @@ export interface LossForecast {
   readonly text: string | null
   /** Whether deletes and overwrites can be lost, and not only new keys. */
   readonly isOfAllWrites: boolean
+  readonly isOfNewKeys: boolean
 }
 
 /** Pure. @param whyUnheld From `ClientHold.whyImpossible`. */
@@ -59,27 +62,33 @@ export function forecastLoss(
   const passMs = Math.min(listingMs, keyCount * INSPECTION_MS_PER_KEY)
   const why = whyUnheld ?? (passMs > PASS_MS_MAX ? TOO_SLOW : null)
   const lines = why === null ? [] : [describeLoss(why, passMs)]
-  if (listingMs > LISTING_MS_MAX && passMs < listingMs) {
-    lines.push(
-      `memcached takes long to list its keys, so the switch can lose the new keys of ${lastPeriod(listingMs)}, such as logins.`,
-    )
-  }
-  return { text: lines.join('\n') || null, isOfAllWrites: why !== null }
+  const isOfNewKeys = listingMs > LISTING_MS_MAX && passMs < listingMs
+  if (isOfNewKeys) lines.push(describeLossOfNewKeys(listingMs))
+  return { text: lines.join('\n') || null, isOfAllWrites: why !== null, isOfNewKeys }
 }
 
 /** The old server has to stop next. */
 export async function makeLastPass(
   run: ProcedureRun,
   transfer: Transfer,
-  { hold, isLossAccepted }: OldClients,
+  { hold, isLossAccepted, isLoginLossAccepted }: OldClients,
 ): Promise<LastPass> {
   const { host, io, operator } = run
   const whyImpossible = await hold.whyImpossible()
   let why = whyImpossible ?? TOO_SLOW
   let passMs = 0
+  let mayMissNewKeys = isLossAccepted || isLoginLossAccepted
   for (let attempt = 1; attempt <= ATTEMPTS_MAX && whyImpossible === null; attempt++) {
     if (attempt > 1) await sleep(io.timers, RETRY_MS)
-    const rehearsal = await transfer.converge(LISTING_MS_MAX / attempt)
+    let rehearsal = await transfer.converge(mayMissNewKeys ? LISTING_MS_MAX / attempt : PASS_MS_MAX)
+    if (rehearsal.scope === 'known' && !mayMissNewKeys) {
+      // A busy moment may have slowed the listing.
+      if (attempt === 1) continue
+      operator.say(describeLossOfNewKeys(io.clock.wallMs() - transfer.listedMs))
+      await operator.confirm('Switch nevertheless?')
+      mayMissNewKeys = true
+      rehearsal = await transfer.converge(LISTING_MS_MAX / attempt)
+    }
     passMs = rehearsal.durationMs
     if (passMs > 2 * HOLD_MS) break
     if (passMs > PASS_MS_MAX) continue
@@ -133,6 +142,10 @@ async function passUnderHold(
 
 function describeLoss(why: string, passMs: number): string {
   return `The switch can lose the writes of ${lastPeriod(passMs)}, and so undo logouts, because ${why}.`
+}
+
+function describeLossOfNewKeys(listingMs: number): string {
+  return `The old server takes long to list its keys, so the switch can lose the new keys of ${lastPeriod(listingMs)}, such as logins.`
 }
 
 function lastPeriod(ms: number): string {

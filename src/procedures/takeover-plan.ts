@@ -146,7 +146,11 @@ export async function planTakeover(
   const hold = await holdOfMemcached(run, { peer: memcached, listeners })
   const loss = forecastLoss(await hold.whyImpossible(), found.listingMs ?? 0, copiedCount)
   if (loss.text) say(loss.text)
-  const clients = { hold, isLossAccepted: loss.isOfAllWrites }
+  const clients = {
+    hold,
+    isLossAccepted: loss.isOfAllWrites,
+    isLoginLossAccepted: loss.isOfNewKeys,
+  }
   return { peer: memcached, listeners, config, recommendation, clients }
 }
 

@@ -79,6 +79,7 @@ export class Transfer {
       ...task,
       signal: new AbortController().signal, // `onProgress` ends an interrupted pass
       followsRestart: true,
+      isDisposable: statePath === undefined,
       follows: false,
       ifOccupied: 'add',
       onNote: (text) => say(`  ${text}`),

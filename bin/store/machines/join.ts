@@ -49,7 +49,7 @@ Examples:
           : parseToken(text)
       assertManagesServices('save the token in a file, and run raftcached serve --cluster FILE')
       const security = await readCredentials(io.disk, flags)
-      await withSignalsDeferred({ security }, (run) =>
+      await withSignalsDeferred({ security, asks: process.stdin.isTTY }, (run) =>
         joinCluster(run, { token, address: flags.address, readUsers }),
       )
     })

@@ -1,4 +1,5 @@
 /** Reads the token of `raftcached join` from standard input. */
+
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { isBlankOrComment } from '../../../src/options/text-file.ts'
@@ -9,7 +10,7 @@ import {
   parseToken,
   withTokensUnwrapped,
 } from '../../../src/protocol/cluster/token.ts'
-import { printProgress } from '../../lib/output.ts'
+import { askSecret } from '../../lib/hidden-input.ts'
 
 const INPUT_LENGTH_MAX = 64 * 1024
 /** How long a pipe that stays open is read after its token. */
@@ -19,7 +20,10 @@ export async function readTokenInput(
   input: Readable & { readonly isTTY?: boolean },
   warn: (warning: string) => void,
 ): Promise<Token> {
-  if (input.isTTY) printProgress('Paste the token that raftcached invite has printed:')
+  if (input.isTTY)
+    return parseToken(
+      (await askSecret('Paste the token that raftcached invite has printed: ')) ?? '',
+    )
   const reader = createInterface({ input })
   const lines: string[] = []
   let length = 0
@@ -27,7 +31,7 @@ export async function readTokenInput(
     // A token is ASCII, so UTF-16 adds only zero bytes and a byte order mark, which is invalid UTF-8.
     lines.push(line.replaceAll('\0', '').replaceAll('\ufffd', ''))
     length += line.length + 1
-    if (input.isTTY || length > INPUT_LENGTH_MAX) break
+    if (length > INPUT_LENGTH_MAX) break
     if (withTokensUnwrapped(lines).some(isToken))
       setTimeout(() => reader.close(), LINGER_MS).unref()
   }

@@ -47,6 +47,8 @@ export interface CopyTask {
   readonly follows: boolean
   /** Whether a resumed copy accepts a source that has restarted. The copies of its lost items are then deleted. */
   readonly followsRestart?: boolean
+  /** Whether the target and the state end with the command. */
+  readonly isDisposable?: boolean
   /** What to do if the target has selected keys, and no interrupted copy explains them. */
   readonly ifOccupied: 'refuse' | 'replace' | 'resume' | 'add'
   readonly signal: AbortSignal
@@ -378,7 +380,8 @@ export class Copy {
   ): Promise<{ result: PassResult; startMs: number }> {
     const { io, sources, state, follows, signal, onProgress } = this.#task
     const assertSamePeers = async (): Promise<void> => {
-      assertSameCopy(state.header as StateHeader, await this.#identities(), state.path)
+      const path = this.#task.isDisposable ? null : state.path
+      assertSameCopy(state.header as StateHeader, await this.#identities(), path)
       for (const source of isUrgent ? [] : sources) await source.freeExpired()
     }
     const progress = (doneCount: number, totalCount: number): void => {
@@ -435,11 +438,14 @@ export class Copy {
   }
 }
 
-/** After a restart or a flush of a source, every item would look deleted. */
+/**
+ * After a restart or a flush of a source, every item would look deleted.
+ * @param path null if the copy is disposable.
+ */
 function assertSameCopy(
   { peers: before }: StateHeader,
   peers: readonly string[],
-  path: string,
+  path: string | null,
 ): void {
   const nameOf = (peer: string) => peer.split('\n')[0]
   if (String(before.map(nameOf)) !== String(peers.map(nameOf))) {
@@ -449,6 +455,7 @@ function assertSameCopy(
   const changed = peers.find((peer, at) => peer !== before[at])
   if (changed === undefined) return
   const what = `${nameOf(changed)} was restarted, flushed or replaced during the copy`
+  if (path === null) throw new StoreError('conflict', `${what}: run the command again`)
   const advice = `what was copied stays, and may be incomplete; if the application uses it, delete ${path} and do not copy again`
   throw new StoreError('conflict', `${what}: ${advice}`, false)
 }

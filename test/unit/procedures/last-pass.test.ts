@@ -10,6 +10,8 @@ interface Timing {
   readonly heldMs?: number[]
   readonly extensionMs?: number
   readonly lateReplies?: number
+  readonly scope?: string
+  readonly isLoginLossAccepted?: boolean
   readonly why?: string
   readonly isLossAccepted?: boolean
 }
@@ -21,6 +23,7 @@ async function trace({
   extensionMs = 0,
   why,
   lateReplies = 0,
+  scope = 'all',
   ...rest
 }: Timing) {
   const steps: string[] = []
@@ -46,7 +49,7 @@ async function trace({
       const startMs = nowMs
       transfer.listedMs = startMs
       await step('converge', rehearsalMs)
-      return { scope: 'all', startMs, durationMs: rehearsalMs }
+      return { scope, startMs, durationMs: rehearsalMs }
     },
     pass: () => step('pass', heldMs.shift()),
   }
@@ -100,13 +103,13 @@ test.each([
     null,
     7_000,
     1_000,
-    /^memcached .* new keys of .* 7 s, such as logins.$/,
+    /^The old server .* new keys of .* 7 s, such as logins.$/,
     false,
   ],
   ['many sessions', null, 2_000, 1_000_000, /^The switch .* 2 s, .* takes longer.$/, true],
   ['a machine without a hold', 'of this', 50, 1_000, /last moment, .* because of this.$/, true],
 ])('the plan states the window of %s', (_, why, listingMs, keyCount, text, isOfAllWrites) => {
-  expect(forecastLoss(why, listingMs, keyCount)).toEqual({
+  expect(forecastLoss(why, listingMs, keyCount)).toMatchObject({
     text: text && expect.stringMatching(text),
     isOfAllWrites,
   })
@@ -117,4 +120,13 @@ test('a hold that a late reply has ended is repeated', async () => {
     steps: 'converge hold pass extend release converge hold pass extend',
     isLossless: true,
   })
+})
+
+test('the operator is asked before a pass that misses new keys, unless the plan has said so', async () => {
+  expect((await trace({ scope: 'known' })).steps).toBe(
+    'converge converge ask converge hold pass extend',
+  )
+  expect((await trace({ scope: 'known', isLoginLossAccepted: true })).steps).toBe(
+    'converge hold pass extend',
+  )
 })
