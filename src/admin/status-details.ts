@@ -96,7 +96,7 @@ function summary(overview: Overview, look: ScreenOptions): string[] {
 function describeBackOffs(members: readonly MemberOverview[]): string | null {
   const each = members.flatMap(({ id, backOffS }) => (backOffS ? `${id} for ${backOffS} s` : []))
   if (each.length === 0) return null
-  return `failover: slower, because a leader has paused; backed off: ${each.join(', ')}`
+  return `failover: slower, because two servers have paused; backed off: ${each.join(', ')}`
 }
 
 function describeRuntimes(members: readonly MemberOverview[]): string | null {

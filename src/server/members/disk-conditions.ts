@@ -208,7 +208,9 @@ export class DiskConditions {
     const { graceMs, againMs } = slowness
     const mayJudge = nowMs >= this.#slowAgainAtMs && nowMs - this.#followedMs >= graceMs
     const isHung = stalledForMs >= hungMs(slowness)
-    const isSlow = isHung || (slowForMs > 0 && mayJudge)
+    // An election stops reads too, and a leader that applies entries ahead of its disk delays nobody.
+    const delaysClients = raft.log.awaitsDisk && (isHung || (slowForMs > 0 && mayJudge))
+    const isSlow = delaysClients || stalledForMs >= 2 * graceMs
     if (!isFull && !isSlow) return
     const { stableIndex } = raft.log
     const isEligible = (id: ServerId) => {

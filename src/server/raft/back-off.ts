@@ -1,14 +1,16 @@
 /**
  * Decides when a server stops suspecting a silent leader early. Pure.
  *
- * On a busy host, a leader is often silent although it is alive, and each needless election adds to
- * the load. So after any false suspicion, a server uses the long election timeout for a while, even
- * if the suspicion has led to no election. Safety does not depend on this back-off.
+ * On a starved host, a leader is often silent although it is alive, and each needless election adds to
+ * the load. The pauses of one member prove no such thing, because an election is their cure. So a server
+ * backs off once two members have paused within a minute. Safety does not depend on this back-off.
  */
+import type { ServerId } from './types.ts'
 
 const BACK_OFF_MS = 60_000
 /** A process that has just started pauses while it compiles its code, which says nothing about its host. */
 const START_MS = 5_000
+const NEVER = Number.NEGATIVE_INFINITY
 
 export interface Silences {
   /** A leader is suspected after this silence. */
@@ -17,15 +19,32 @@ export interface Silences {
   readonly quorumTimeoutMs: number
 }
 
+/** What this server has last heard from the leader of a term. */
+class Contact {
+  readonly term: number
+  atMs = NEVER
+  /** The log time of the last heartbeat. */
+  sentMs = NEVER
+  /** Whether a silence has ended, and the next heartbeat has to tell who has paused. */
+  wasSuspected = false
+
+  constructor(term: number) {
+    this.term = term
+  }
+}
+
 export class BackOff {
+  readonly #self: ServerId
   readonly #silences: Silences
   readonly #startedMs: number
-  #untilMs = Number.NEGATIVE_INFINITY
-  /** The last contacts with the leaders of the two newest terms. */
-  #current = { term: 0, atMs: Number.NEGATIVE_INFINITY }
-  #previous = { ...this.#current }
+  #untilMs = NEVER
+  #lastPause: { readonly id: ServerId; readonly atMs: number } | null = null
+  /** For the two newest terms. */
+  #current = new Contact(0)
+  #previous = this.#current
 
-  constructor(silences: Silences, nowMs: number) {
+  constructor(self: ServerId, silences: Silences, nowMs: number) {
+    this.#self = self
     this.#silences = silences
     this.#startedMs = nowMs
   }
@@ -35,22 +54,41 @@ export class BackOff {
     return Math.max(0, this.#untilMs - nowMs)
   }
 
-  begin(nowMs: number): void {
-    this.#untilMs = nowMs + BACK_OFF_MS
+  /** A member was silent for long enough to be suspected, and is alive. */
+  paused(id: ServerId, nowMs: number): void {
+    if (nowMs < this.#startedMs + START_MS) return
+    const last = this.#lastPause
+    const isSecond = last !== null && last.id !== id && nowMs < last.atMs + BACK_OFF_MS
+    if (isSecond || nowMs < this.#untilMs) this.#untilMs = nowMs + BACK_OFF_MS
+    this.#lastPause = { id, atMs: nowMs }
   }
 
   /** The leader of this term is alive, although another leader may have replaced it. */
   heard(term: number, nowMs: number): void {
     if (term > this.#current.term) {
       this.#previous = this.#current
-      this.#current = { term, atMs: nowMs }
+      this.#current = new Contact(term)
     }
-    const contact = term === this.#current.term ? this.#current : this.#previous
-    if (term !== contact.term) return
+    const contact = this.#contactIn(term)
+    if (!contact) return
     const { suspectMs, quorumTimeoutMs } = this.#silences
     const silentMs = nowMs - contact.atMs
-    const wasSuspected = silentMs > suspectMs && silentMs < quorumTimeoutMs
-    if (wasSuspected && contact.atMs > this.#startedMs + START_MS) this.begin(nowMs)
+    if (silentMs > suspectMs && silentMs < quorumTimeoutMs) contact.wasSuspected = true
     contact.atMs = nowMs
+  }
+
+  /** Call it after `heard`. If the heartbeats have left on time, they have waited for this server. */
+  heartbeatSent(leader: ServerId, term: number, sentMs: number, nowMs: number): void {
+    const contact = this.#contactIn(term)
+    if (!contact) return
+    const hasLeaderPaused = sentMs - contact.sentMs > this.#silences.suspectMs
+    if (contact.wasSuspected) this.paused(hasLeaderPaused ? leader : this.#self, nowMs)
+    contact.wasSuspected = false
+    contact.sentMs = sentMs
+  }
+
+  #contactIn(term: number): Contact | null {
+    if (term === this.#current.term) return this.#current
+    return term === this.#previous.term ? this.#previous : null
   }
 }

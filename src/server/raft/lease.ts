@@ -62,6 +62,10 @@ export class Lease {
     this.#since = null
   }
 
+  hasLapsed(monotonicMs: number, wallMs: number): boolean {
+    return this.#since !== null && this.leftMs(monotonicMs, wallMs) <= 0
+  }
+
   /** How long the lease still holds; not positive if it is over. */
   leftMs(monotonicMs: number, wallMs: number): number {
     return this.#durationMs - elapsedMs(this.#since, monotonicMs, wallMs)

@@ -45,6 +45,8 @@ export interface RaftLogState<E extends Entry> {
 export class RaftLog<E extends Entry> {
   /** Entries up to here are durable on this server. Invariant: stableIndex <= lastIndex. */
   stableIndex: number
+  /** Whether committed entries cannot be applied until this server's disk has stored more. */
+  awaitsDisk = false
   /** Invariant: commitIndex <= lastIndex. It never decreases, and no entry up to it changes. */
   commitIndex: number
   /** Invariant: base.index <= appliedIndex <= commitIndex. */
@@ -223,9 +225,11 @@ export class RaftLog<E extends Entry> {
     const { commitIndex, stableIndex } = this
     const lastIndex = mayBeAhead ? commitIndex : Math.min(commitIndex, stableIndex)
     const entries = this.slice(this.appliedIndex + 1, lastIndex, bytesMax)
+    this.awaitsDisk = lastIndex < commitIndex
     for (const [at, entry] of entries.entries()) {
       if (entry.index > stableIndex) {
-        if (entry.config || this.#aheadBytes > AHEAD_BYTES_MAX) return entries.slice(0, at)
+        this.awaitsDisk = entry.config !== undefined || this.#aheadBytes > AHEAD_BYTES_MAX
+        if (this.awaitsDisk) return entries.slice(0, at)
         this.#aheadBytes += entry.bytes
       }
       this.appliedIndex = entry.index

@@ -41,6 +41,8 @@ export interface ClientConnection {
   readonly send: (requests: string | Buffer) => void
   /** Everything received so far. */
   replies: string
+  /** Called whenever `replies` has grown. */
+  onReply?: () => void
   close(): void
 }
 
@@ -158,12 +160,13 @@ export class SmallCluster {
 
   /** A connection to that server, on which requests can be sent without waiting. */
   connect({ host }: ServerProcess): ClientConnection {
-    const talk = { replies: '' }
+    const talk: Pick<ClientConnection, 'replies' | 'onReply'> = { replies: '' }
     const stream = this.#client.network.connect(
       { host: host.name, port: CLIENT_PORT },
       {
         onData: (chunk) => {
           talk.replies += chunk.toString('latin1')
+          talk.onReply?.()
         },
         onEnd: () => {},
         onClose: () => {},

@@ -36,11 +36,9 @@ function electionMs(cluster: Scenario, candidates = [2, 3, 4, 5]): number {
   return Number.POSITIVE_INFINITY
 }
 
-/** The leader sends nothing for a while, and nobody is elected meanwhile. */
-function pause(cluster: Scenario, ms = 200): void {
-  cluster.run('cut 1', 'cut 2')
-  cluster.pass(ms)
-  cluster.run('heal')
+/** Server 1 stays the leader, and all servers have seen two members pause. */
+function starve(cluster: Scenario): void {
+  cluster.run('sleep 1 300', 'tick 2 300', 'tick 3 300', 'tick 1 0', 'deliver')
   cluster.pass(50)
 }
 
@@ -106,9 +104,9 @@ test('a late pre-vote does not make a voter campaign against its candidate', () 
 })
 
 describe('the back-off', () => {
-  test('follows a false suspicion without an election, and lasts for a minute', () => {
+  test('follows the pauses of two members, and lasts for a minute', () => {
     const cluster = settled(QUORUM)
-    pause(cluster)
+    starve(cluster)
     expect([2, 3].map((id) => hasBackedOff(cluster, id))).toEqual([true, true])
     cluster.run('cut 1')
     cluster.pass(PATIENT_MS - 100)
@@ -120,16 +118,28 @@ describe('the back-off', () => {
     expect(electionMs(cluster)).toBeLessThanOrEqual(QUICK_MS)
   })
 
-  test('follows a needless election, at every server', () => {
-    const cluster = settled(QUORUM)
-    cluster.run('cut 1')
+  function electNeedlessly(cluster: Scenario): void {
+    const [leader] = leadersOf(cluster)
+    cluster.run(`cut ${leader}`)
     cluster.pass(300)
-    cluster.run('heal', 'tick 1 50', 'deliver')
-    expect(leadersOf(cluster)).toEqual([2])
+    cluster.run('heal', `tick ${leader} 50`, 'deliver')
+    expect(leadersOf(cluster)).not.toContain(leader)
+    cluster.pass(100)
+  }
+
+  test('follows the second needless election, at every server', () => {
+    const cluster = settled(QUORUM)
+    electNeedlessly(cluster)
+    electNeedlessly(cluster)
     expect([1, 2, 3].map((id) => hasBackedOff(cluster, id))).toEqual([true, true, true])
   })
 
   test.each<[string, (cluster: Scenario) => unknown]>([
+    ['one needless election', electNeedlessly],
+    [
+      'the pauses of one follower',
+      (cluster) => [200, 300, 900].map((ms) => pauseFollower(cluster, ms)),
+    ],
     ['a long cut', (cluster) => [cluster.run('cut 1'), cluster.pass(1_400), cluster.run('heal')]],
     ['a long cut of a follower', (cluster) => cutFollower(cluster, 1_400)],
     ['a crash', (cluster) => [cluster.run('stop 1'), cluster.pass(300), cluster.run('start 1')]],
@@ -149,6 +159,13 @@ describe('the back-off', () => {
     cutFollower(cluster, 300)
   }
 
+  function pauseFollower(cluster: Scenario, ms: number): void {
+    for (let left = ms; left > 0; left -= 50)
+      cluster.run('tick 1 50', 'tick 2 50', 'deliver 1->2', 'deliver 2->1')
+    cluster.run(`tick 3 ${ms}`, 'deliver')
+    cluster.pass(100)
+  }
+
   function cutFollower(cluster: Scenario, ms: number): void {
     cluster.run('cut 3')
     cluster.pass(ms)
@@ -160,7 +177,7 @@ describe('the back-off', () => {
     [CACHE_LEASE, QUICK_MS],
   ])('does not delay the election after a closed connection in %s', (config, ms) => {
     const cluster = settled(config)
-    pause(cluster)
+    starve(cluster)
     expect(hasBackedOff(cluster, 2)).toBe(true)
     cluster.run('cut 1', 'closed 2 1', 'closed 3 1')
     expect(electionMs(cluster)).toBeLessThanOrEqual(ms)
@@ -168,7 +185,7 @@ describe('the back-off', () => {
 
   test('applies again once the leader is heard after a closed connection', () => {
     const cluster = settled(CACHE_LEASE)
-    pause(cluster)
+    starve(cluster)
     cluster.run('closed 2 1', 'closed 3 1')
     cluster.pass(100)
     cluster.run('cut 1')
@@ -187,8 +204,22 @@ test('a leader whose late heartbeat spoils an election campaigns soon', () => {
   cluster.run('tick 3 180', 'tick 2 200', 'drop 2->1', 'deliver 2->3', 'deliver 3->2')
   expect(cluster.raft(2).role).toBe('candidate')
   cluster.run('delay 2->3', 'drop 2->1', 'tick 1 200', 'deliver 1->3', 'release', 'deliver')
-  expect(leadersOf(cluster)).toEqual([])
-  expect(electionMs(cluster, [1, 2, 3])).toBeLessThanOrEqual(300)
+  expect(electionMs(cluster, [1, 2, 3])).toBeLessThanOrEqual(10)
+})
+
+test('a promise to the leader does not bind a voter against that leader itself', () => {
+  const cluster = settled(CACHE_LEASE)
+  expect(cluster.run('inject 3->2 preVote term=3 last=2/2')).toContain('refused')
+  expect(cluster.run('inject 1->2 preVote term=3 last=2/2')).not.toContain('refused')
+})
+
+test('a split vote is repeated at once', () => {
+  const cluster = settled(QUORUM)
+  cluster.run('cut 1', 'tick 2 220', 'tick 3 220', 'drop 2->3', 'drop 3->2')
+  cluster.run('inject 3->2 preVoteResp term=3 granted', 'inject 2->3 preVoteResp term=3 granted')
+  cluster.run('deliver')
+  expect([2, 3].map((id) => cluster.raft(id).role)).toEqual(['candidate', 'candidate'])
+  expect(electionMs(cluster)).toBeLessThanOrEqual(20)
 })
 
 describe('during a snapshot transfer', () => {

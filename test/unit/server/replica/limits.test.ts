@@ -268,11 +268,28 @@ test('something else fills the disk while a keystore file is written', async () 
 
 // ---------------------------------------------------------------- slow disks
 
-test('a leader whose disk hangs transfers leadership to a follower', async () => {
+/** The followers commit more than the leader applies ahead of its disk. */
+async function outrunDisk(leading: Leading): Promise<void> {
+  for (let left = 5; left > 0; left--) await leading.set('k', 'x'.repeat(1_000_000))
+}
+
+test('a leader whose slow disk delays nobody stays, until the disk hangs for long', async () => {
   const leading = await Leading.start()
   await leading.pass(DEFAULT_SLOWNESS.graceMs)
   const release = leading.machine.hold('datasync', LOG)
   expect(await leading.set('k', 'x')).toMatchObject({ reply: 'STORED' }) // by the followers
+  await leading.pass(2 * DEFAULT_SLOWNESS.graceMs - 300)
+  expect(leading.timeoutNow).toEqual([])
+  await leading.pass(500)
+  expect(leading.timeoutNow).toHaveLength(1)
+  release()
+})
+
+test('a leader whose disk delays its clients transfers leadership to a follower', async () => {
+  const leading = await Leading.start()
+  await leading.pass(DEFAULT_SLOWNESS.graceMs)
+  const release = leading.machine.hold('datasync', LOG)
+  await outrunDisk(leading)
   await leading.pass(DEFAULT_SLOWNESS.slowMs - 100)
   expect(leading.timeoutNow).toEqual([])
   expect(leading.member.replica.raft.role).toBe('leader')
@@ -286,7 +303,7 @@ test('a leader whose disk hangs transfers leadership to a follower', async () =>
 test('a new leader whose disk hangs does not wait for its grace period to end', async () => {
   const leading = await Leading.start()
   const release = leading.machine.hold('datasync', LOG)
-  expect(await leading.set('k', 'x')).toMatchObject({ reply: 'STORED' })
+  await outrunDisk(leading)
   await leading.pass(hungMs(DEFAULT_SLOWNESS) - 200)
   expect(leading.timeoutNow).toEqual([])
   await leading.pass(400)
@@ -299,7 +316,7 @@ test('a leader whose disk hangs again soon after a transfer transfers leadership
   for (const round of [1, 2]) {
     await leading.pass(DEFAULT_SLOWNESS.graceMs)
     const release = leading.machine.hold('datasync', LOG)
-    await leading.set('k', 'x')
+    await outrunDisk(leading)
     await leading.pass(3_500)
     expect(leading.timeoutNow).toHaveLength(round)
     release()
@@ -312,7 +329,7 @@ test('a leader whose disk hangs for long also accepts a successor with a repaire
   const leading = await Leading.start()
   for (const id of PEERS) leading.peers.set(id, { ...WELL, mendedCount: 1 })
   const release = leading.machine.hold('datasync', LOG)
-  await leading.set('k', 'x')
+  await outrunDisk(leading)
   await leading.pass(DEFAULT_SLOWNESS.graceMs + 300)
   expect(leading.timeoutNow).toHaveLength(1)
   release()
