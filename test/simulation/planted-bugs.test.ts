@@ -1,22 +1,10 @@
 /** Whether the planted bugs still fit the code and the plans. Only the release gate looks for them. */
-import { execFileSync } from 'node:child_process'
-import { rmSync } from 'node:fs'
-import { join } from 'node:path'
-import { beforeAll, expect, onTestFinished, test } from 'vitest'
-import { ROOT } from '../support/root.ts'
+import { expect, test } from 'vitest'
 import { INVARIANTS } from './harness/checks/names.ts'
-import { PROCEDURE_SEEDS } from './harness/plans/presets.ts'
 import { PLANTED_BUGS } from './harness/planted-bugs/bugs.ts'
-import { plant, withBug } from './harness/planted-bugs/plant.ts'
+import { type PlantedBug, withBug } from './harness/planted-bugs/plant.ts'
 import { fits, samplePlans, traitIn, traitsOf } from './harness/planted-bugs/traits.ts'
 import { runSeeds } from './harness/runs/run-seeds.ts'
-
-const COMPILED = join(ROOT, 'dist-test')
-
-// The build is incremental, and a suite has already run it.
-beforeAll(() => {
-  execFileSync(join(ROOT, 'node_modules', '.bin', 'tsc'), ['-p', join(ROOT, 'tsconfig.sim.json')])
-})
 
 test('no two bugs have the same name', () => {
   expect(new Set(PLANTED_BUGS.map(({ name }) => name)).size).toBe(PLANTED_BUGS.length)
@@ -24,22 +12,21 @@ test('no two bugs have the same name', () => {
 
 test('the patch of every bug applies', () => {
   for (const bug of PLANTED_BUGS) {
-    expect.soft(() => withBug(bug, COMPILED), bug.name).not.toThrow()
+    expect.soft(() => withBug(bug), bug.name).not.toThrow()
   }
 })
 
-// Such a tree contains only src and test, so an import from bin would stop every search.
-test('a tree with a planted bug runs a seed', async () => {
-  const [bug = expect.unreachable()] = PLANTED_BUGS
-  const patched = withBug(bug, COMPILED)
-  const compiled = plant(bug, COMPILED)
-  onTestFinished(() => rmSync(compiled, { recursive: true }))
-  expect(withBug(bug, COMPILED), 'the original is unchanged').toEqual(patched)
-  // A worker loads all presets for any seed, and this seed is short.
-  const seed = PROCEDURE_SEEDS + 1
-  const { results, failures } = await runSeeds([[seed]], { compiled })
-  expect(failures.filter(({ isCrash }) => isCrash)).toEqual([])
-  expect(results).toMatchObject([{ seed }])
+test('a worker loads the patched source', async () => {
+  const bug: PlantedBug = {
+    name: 'throws',
+    what: 'a module throws when it is loaded',
+    plan: [],
+    edit: ['server/raft/raft.ts', 'export class ', "throw new Error('planted'); export class "],
+  }
+  const { failures } = await runSeeds([[1]], { bug })
+  expect(failures).toEqual([
+    { seed: 1, message: expect.stringContaining('Error: planted'), isCrash: true },
+  ])
 })
 
 test('every bug names known traits, and fits some plan', () => {

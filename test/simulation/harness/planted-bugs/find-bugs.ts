@@ -5,13 +5,13 @@
  * several places check one invariant, its bug shows only that one of them works.
  */
 
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { ROOT } from '../../../support/root.ts'
 import { type PlanFilter, PROCEDURE_SEEDS, planOf, seedsWhere } from '../plans/presets.ts'
-import { COMPILED, type RunOptions, runSeeds } from '../runs/run-seeds.ts'
-import { type PlantedBug, plant } from './plant.ts'
+import { runSeeds } from '../runs/run-seeds.ts'
+import type { PlantedBug } from './plant.ts'
 import { fits } from './traits.ts'
 
 /** A bug must be found within this many seeds. */
@@ -58,7 +58,10 @@ export async function findBugs(bugs: readonly PlantedBug[], search: Search): Pro
   const findWaiting = async () => {
     for (let bug = waiting.shift(); bug; bug = waiting.shift()) {
       const startMs = performance.now()
-      const { by, evidence } = await findBug(bug, search, workerCount)
+      const { by, evidence } = await searchSeeds(bug, search, workerCount).catch((error) => ({
+        by: null,
+        evidence: `the search failed: ${error}`,
+      }))
       const { name, what } = bug
       const seconds = Math.round((performance.now() - startMs) / 1000)
       times.push({ name, seconds })
@@ -81,26 +84,15 @@ export async function findBugs(bugs: readonly PlantedBug[], search: Search): Pro
   return missed.length === 0
 }
 
-async function findBug(bug: PlantedBug, search: Search, workerCount: number): Promise<Finding> {
-  const compiled = plant(bug, COMPILED)
-  try {
-    return await searchSeeds(bug, search, { compiled, workerCount })
-  } catch (error) {
-    return { by: null, evidence: `the search failed: ${error}` }
-  } finally {
-    rmSync(compiled, { recursive: true })
-  }
-}
-
 /** Passes over the seeds in which the bug first violates another invariant than it names. */
-async function searchSeeds(bug: PlantedBug, search: Search, options: RunOptions): Promise<Finding> {
+async function searchSeeds(bug: PlantedBug, search: Search, workerCount: number): Promise<Finding> {
   const seeds = seedsToFind(bug, search.isWanted)
   const endMs = performance.now() + (search.minutes ?? Number.POSITIVE_INFINITY) * 60_000
   let triedCount = 0
   let otherwise = 'no violation'
   for (;;) {
     const minutes = (endMs - performance.now()) / 60_000
-    const { results, failures } = await runSeeds([seeds], { ...options, minutes })
+    const { results, failures } = await runSeeds([seeds], { bug, workerCount, minutes })
     triedCount += results.length
     if (!failures[0]) return { by: null, evidence: `in ${triedCount} seeds, ${otherwise}` }
     const { seed, message, isCrash } = failures[0]

@@ -3,11 +3,10 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { COMPILER_FLAGS } from '../../../support/runner/compiler-flags.ts'
+import type { PlantedBug } from '../planted-bugs/plant.ts'
 import type { SimulationResult } from './driver.ts'
 
-/** The compiled tree that contains this file. */
-export const COMPILED = join(import.meta.dirname, '..', '..', '..', '..')
-const WORKER = 'test/simulation/harness/runs/seed-worker.js'
+const WORKER = join(import.meta.dirname, 'seed-worker.ts')
 /** Most objects are short-lived, so a larger young generation reduces GC copying. */
 const YOUNG_FLAG = '--max-semi-space-size=32'
 
@@ -16,8 +15,7 @@ export interface TimedResult extends SimulationResult {
 }
 
 export interface RunOptions {
-  /** The tree under test. */
-  readonly compiled?: string
+  readonly bug?: PlantedBug
   /** No seed starts after this time. */
   readonly minutes?: number | undefined
   readonly workerCount?: number | undefined
@@ -50,10 +48,10 @@ export async function runSeeds(
   seedLists: readonly Iterable<number>[],
   options: RunOptions = {},
 ): Promise<Run> {
-  const { compiled = COMPILED, workerCount = availableParallelism(), isLong } = options
+  const { bug, workerCount = availableParallelism(), isLong } = options
   const endMs = performance.now() + (options.minutes ?? Number.POSITIVE_INFINITY) * 60_000
   const families = seedLists.map((list) => ({ seeds: list[Symbol.iterator](), cpuSeconds: 0 }))
-  const workers = Array.from({ length: workerCount }, () => new SeedWorker(compiled, isLong))
+  const workers = Array.from({ length: workerCount }, () => new SeedWorker(bug, isLong))
   const results: TimedResult[] = []
   const failures: Failure[] = []
   const isAborted = (): boolean => failures.length > 0 && !options.keepsGoing
@@ -97,18 +95,21 @@ export function nextSeed(families: readonly Family[]): { seed: number; family: F
 
 /** Starts its process when it is needed. */
 class SeedWorker {
-  readonly #script: string
+  readonly #args: string[]
   readonly #execArgv: string[]
   #child: ChildProcess | null = null
 
-  constructor(compiled: string, isLong = false) {
-    this.#script = join(compiled, WORKER)
+  constructor(bug: PlantedBug | undefined, isLong = false) {
+    this.#args = bug ? [JSON.stringify(bug)] : []
     this.#execArgv = [...process.execArgv, ...(isLong ? [] : COMPILER_FLAGS), YOUNG_FLAG]
   }
 
   /** @returns the result, or why the process has ended. */
   run(seed: number): Promise<TimedResult | string> {
-    this.#child ??= fork(this.#script, { execArgv: this.#execArgv, serialization: 'advanced' })
+    this.#child ??= fork(WORKER, this.#args, {
+      execArgv: this.#execArgv,
+      serialization: 'advanced',
+    })
     const child = this.#child.removeAllListeners('close').removeAllListeners('error')
     return new Promise((resolve) => {
       child.once('message', (result) => resolve(result as TimedResult | string))

@@ -6,7 +6,7 @@ export const COMMAND_BUGS: Bugs = {
     what: "a server's read does not wait for a noreply write of its key",
     plan: ['volatile'],
     edit: [
-      'server/memcached/connection.js',
+      'server/memcached/connection.ts',
       'this.writes.isInFlight(slot.number) && isUnanswered(request)',
       'false',
     ],
@@ -14,26 +14,26 @@ export const COMMAND_BUGS: Bugs = {
   'noreply-not-awaited-by-proxy': {
     what: "a proxy's read does not wait for a noreply write of its key",
     plan: ['volatile'],
-    edit: ['proxy/connection.js', 'if (isUnanswered(request))', 'if (false)'],
+    edit: ['proxy/connection.ts', 'if (isUnanswered(request))', 'if (false)'],
   },
   'noreply-undoes-write': {
     what: 'a write to a volatile cache stops waiting for a deferred noreply write after 2 s',
     plan: ['volatile'],
     trips: 'no noreply write undoes a later write',
-    edit: ['server/memcached/connection.js', "delays('write',", "delays('read',"],
+    edit: ['server/memcached/connection.ts', "delays('write',", "delays('read',"],
   },
   'closed-drops-writes': {
     what: 'a connection that closes drops the writes that it has received',
     plan: ['volatile'],
     trips: 'received writes take effect',
-    edit: ['server/memcached/client-socket.js', 'isOver || !isInputLeft', 'true'],
+    edit: ['server/memcached/client-socket.ts', 'isOver || !isInputLeft', 'true'],
   },
   'incr-where-asked': {
     what: 'the receiving server executes an increment as a read and a set',
     plan: ['cheap', 'all commands'],
     edit: [
-      'server/memcached/connection.js',
-      'this.store.write(command, slot);',
+      'server/memcached/connection.ts',
+      'this.store.write(command, slot)',
       `{ const [verb, key, delta] = command.toString('latin1').trimEnd().split(' ');
         const held = verb === 'incr' && !meta ? this.store.localView.itemsFor(key)?.get(key) : undefined;
         const sum = held && String(BigInt(String(held.value).trim()) + BigInt(delta));
@@ -43,9 +43,9 @@ export const COMMAND_BUGS: Bugs = {
     ],
     moreEdits: [
       [
-        'server/memcached/connection.js',
-        'const line = replyLine(outcome);\n        slot.audit',
-        "const line = slot.sum && outcome.kind === 'applied' ? slot.sum : replyLine(outcome);\n        slot.audit",
+        'server/memcached/connection.ts',
+        'replyLine(outcome)\n    slot.audit',
+        "slot.sum && outcome.kind === 'applied' ? slot.sum : replyLine(outcome)\n    slot.audit",
       ],
     ],
   },
@@ -53,7 +53,7 @@ export const COMMAND_BUGS: Bugs = {
     what: 'a get-and-touch changes only its reply, not the item',
     plan: ['cheap', 'all commands'],
     edit: [
-      'server/memcached/touching-reads.js',
+      'server/memcached/touching-reads.ts',
       'change = after === undefined ? null : canonicalGet(key, options)',
       'change = null',
     ],
@@ -62,7 +62,7 @@ export const COMMAND_BUGS: Bugs = {
     what: "an append keeps the item's CAS unique",
     plan: ['cheap', 'all commands'],
     edit: [
-      'server/keystore/state-machine.js',
+      'server/keystore/state-machine.ts',
       'const joined = { ...item, flags,',
       'const joined = { ...item, casUnique: current.casUnique, flags,',
     ],
@@ -71,47 +71,47 @@ export const COMMAND_BUGS: Bugs = {
     what: "a batched binary set is answered with the previous set's CAS unique",
     plan: ['cheap', 'binary only'],
     edit: [
-      'protocol/memcached/binary-replies.js',
-      'let cas = lastUnique - packets.length;',
-      'let cas = lastUnique - packets.length - (packets.length > 1 ? 1 : 0);',
+      'protocol/memcached/binary-replies.ts',
+      'let cas = lastUnique - packets.length',
+      'let cas = lastUnique - packets.length - (packets.length > 1 ? 1 : 0)',
     ],
   },
   'failed-get-missed': {
     what: 'a failed binary get is reported as a miss',
     plan: ['cheap', 'binary only'],
     edit: [
-      'protocol/memcached/binary-replies.js',
-      'export function failurePacket(packet, failure) {',
-      `export function failurePacket(packet, failure) {
-    if (packet.opcode === OPCODE.get && failure !== 'NOT_FOUND') return missPacket(packet);`,
+      'protocol/memcached/binary-replies.ts',
+      'const [status, why] =',
+      `if (packet.opcode === OPCODE.get && failure !== 'NOT_FOUND') return missPacket(packet)
+      const [status, why] =`,
     ],
   },
   'quiet-failure': {
     what: 'a failed quiet binary write gets no reply, which implies success',
     plan: ['cheap', 'binary only'],
     edit: [
-      'protocol/memcached/binary-replies.js',
-      'return errorPacket(packet, status, why);',
-      "return packet.isQuiet ? '' : errorPacket(packet, status, why);",
+      'protocol/memcached/binary-replies.ts',
+      'return errorPacket(packet, status, why)',
+      "return packet.isQuiet ? '' : errorPacket(packet, status, why)",
     ],
   },
   'read-after-old-write': {
     what: 'a pipelined read is confirmed by a write that was submitted before the read arrived',
     plan: ['cheap', 'deep pipelines'],
-    edit: ['server/memcached/read-queue.js', 'writes.count > writes.countAtInput', 'true'],
+    edit: ['server/memcached/read-queue.ts', 'writes.count > writes.countAtInput', 'true'],
   },
   'read-after-next-write': {
     what: 'a follower executes pinned reads after the write behind them if it starts a batch',
     plan: ['cheap', 'deep pipelines'],
     trips: 'pipelined requests take effect in order',
     edit: [
-      'server/write/forwarder.js',
-      'this.#outbox.beforeApply(run, 0);',
-      'this.first = () => this.#outbox.beforeApply(run, 0);',
+      'server/write/forwarder.ts',
+      'this.#outbox.beforeApply(run, 0)',
+      'this.first = () => this.#outbox.beforeApply(run, 0)',
     ],
     moreEdits: [
       [
-        'server/write/forwarder.js',
+        'server/write/forwarder.ts',
         'this.#outbox.applied(run.run,',
         'if (run.isNew && run.done === 0) this.first(); this.#outbox.applied(run.run,',
       ],
@@ -121,24 +121,24 @@ export const COMMAND_BUGS: Bugs = {
     what: 'a write overtakes the rest of a streamed gat once a part of it has been logged',
     plan: ['cheap', 'deep pipelines'],
     edit: [
-      'server/memcached/read-queue.js',
-      'this.isChanging = false;',
-      'this.isChanging = false; this.streamed = null;',
+      'server/memcached/read-queue.ts',
+      'this.isChanging = false',
+      'this.isChanging = false; this.streamed = null',
     ],
   },
   'unique-constant': {
     what: 'every set gives its item the same CAS unique',
     plan: ['moving', 'no watchers'],
     trips: 'a CAS unique names one version',
-    edit: ['server/keystore/state-machine.js', 'casUnique: sequence,', 'casUnique: 1,'],
+    edit: ['server/keystore/state-machine.ts', 'casUnique: sequence,', 'casUnique: 1,'],
   },
   'touch-lost': {
     what: 'a touch is acknowledged, but its item keeps the old expiry',
     plan: ['standalone', 'no full store'],
     trips: 'no acknowledged write is lost',
     edit: [
-      'server/keystore/state-machine.js',
-      "this.#applyGet(key, new Map([['exptime', command.exptime]]), sequence);",
+      'server/keystore/state-machine.ts',
+      "this.#applyGet(key, new Map([['exptime', command.exptime]]), sequence)",
       '',
     ],
   },
@@ -147,15 +147,15 @@ export const COMMAND_BUGS: Bugs = {
     plan: ['standalone', 'no full store'],
     trips: 'no logout is undone',
     edit: [
-      'server/keystore/state-machine.js',
+      'server/keystore/state-machine.ts',
       'if (command.isDelete) {',
-      'if (command.isDelete) { return DELETED;',
+      'if (command.isDelete) { return DELETED',
     ],
     moreEdits: [
       [
-        'server/keystore/state-machine.js',
+        'server/keystore/state-machine.ts',
         "if (!isCleared && !options.has('stale')) {",
-        "if (!isCleared && !options.has('stale')) { return DELETED;",
+        "if (!isCleared && !options.has('stale')) { return DELETED",
       ],
     ],
   },
@@ -164,7 +164,7 @@ export const COMMAND_BUGS: Bugs = {
     plan: ['proxy', 'no shards', 'no older version'],
     trips: 'writes take effect in order',
     edit: [
-      'server/keystore/state-machine.js',
+      'server/keystore/state-machine.ts',
       'const joined = { ...item,',
       'const joined = { ...item, casUnique: current.casUnique - 1,',
     ],

@@ -7,7 +7,7 @@ export const COPY_BUGS: Bugs = {
     plan: ['token', 'recovery'],
     trips: 'one cluster serves',
     edit: [
-      'server/discovery/token/split-rules.js',
+      'server/discovery/token/split-rules.ts',
       'return judgeOldMember(own, other)',
       "return 'continue'",
     ],
@@ -16,24 +16,24 @@ export const COPY_BUGS: Bugs = {
     what: 'a superseded server forgets that at its next start',
     plan: ['token', 'recovery'],
     trips: 'a superseded server never serves again',
-    edit: ['server/log/directory-marks.js', 'if (!(await superseded.exists()))', 'if (true)'],
+    edit: ['server/log/directory-marks.ts', 'if (!(await superseded.exists()))', 'if (true)'],
   },
   'token-mistake-prevails': {
     what: 'a mistaken recovery stops the majority',
     plan: ['token', 'mistaken recovery'],
-    edit: ['server/discovery/token/split-rules.js', 'if (standing.hadMajority)', 'if (false)'],
+    edit: ['server/discovery/token/split-rules.ts', 'if (standing.hadMajority)', 'if (false)'],
   },
   'token-majority-forgotten': {
     what: 'a restart makes the majority yield to a mistaken recovery',
     plan: ['token', 'mistaken recovery'],
-    edit: ['server/discovery/token/split-guard.js', '(await files.majority.read())?.periods', '[]'],
+    edit: ['server/discovery/token/split-guard.ts', '(await files.majority.read())?.periods', '[]'],
   },
   'token-image-leads': {
     what: 'the image of a sole voter goes on as a second cluster',
     plan: ['token', 'image of one machine'],
     trips: 'an outdated image stops',
     edit: [
-      'server/discovery/token/split-rules.js',
+      'server/discovery/token/split-rules.ts',
       'if (missedMs === null)',
       'if (missedMs === null || own.soleLineage)',
     ],
@@ -43,7 +43,7 @@ export const COPY_BUGS: Bugs = {
     plan: ['token', 'images of former members'],
     trips: 'images of former members stop',
     edit: [
-      'server/discovery/token/split-rules.js',
+      'server/discovery/token/split-rules.ts',
       'return other.leads || hasLeft',
       'return false',
     ],
@@ -51,23 +51,23 @@ export const COPY_BUGS: Bugs = {
   'token-clone-waits': {
     what: 'a clone never becomes a new member',
     plan: ['token', 'clone'],
-    edit: ['server/discovery/token/clone-rules.js', 'if (holder)', 'if (false)'],
+    edit: ['server/discovery/token/clone-rules.ts', 'if (holder)', 'if (false)'],
   },
   'token-clone-usurps': {
     what: 'a clone takes the ID of an original that is away',
     plan: ['token', 'clone', 'two servers'],
-    edit: ['server/discovery/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'true ?'],
+    edit: ['server/discovery/token/clone-rules.ts', 'mayBeNeeded(copy, peers) ?', 'true ?'],
   },
   'token-moved-waits': {
     what: 'a moved directory never gets back the vote that the cluster needs',
     plan: ['token', 'moved disks'],
-    edit: ['server/discovery/token/clone-rules.js', 'mayBeNeeded(copy, peers) ?', 'false ?'],
+    edit: ['server/discovery/token/clone-rules.ts', 'mayBeNeeded(copy, peers) ?', 'false ?'],
   },
   'token-moved-deleted': {
     what: 'a moved directory is deleted although no leader has a quorum without it',
     plan: ['token', 'moved disks'],
     edit: [
-      'server/discovery/token/clone-rules.js',
+      'server/discovery/token/clone-rules.ts',
       "answers.filter(({ state }) => state === 'leading')",
       'answers',
     ],
@@ -77,7 +77,7 @@ export const COPY_BUGS: Bugs = {
     plan: ['token', 'clone with lost writes'],
     trips: 'a copy keeps the writes that the cluster has lost',
     edit: [
-      'server/discovery/token/clone-rules.js',
+      'server/discovery/token/clone-rules.ts',
       'return !hasForked(leader, copy) && ',
       'return ',
     ],
@@ -85,20 +85,20 @@ export const COPY_BUGS: Bugs = {
   'token-lineage-ignored': {
     what: 'a copy deletes writes that were lost in a rollback, which only the lineage still shows',
     plan: ['token', 'clone with lost writes', 'over two servers'],
-    edit: ['server/discovery/token/clone-rules.js', ' && !lacksChange(leader, copy)', ''],
+    edit: ['server/discovery/token/clone-rules.ts', ' && !lacksChange(leader, copy)', ''],
   },
   'token-clone-draws-traffic': {
     what: "a clone's seek changes the address of its original",
     plan: ['token', 'clone'],
     trips: 'a clone draws no traffic away from its original',
     edit: [
-      'server/discovery/token/clone-checks.js',
-      'this.#answer(message.copy, from);',
-      'this.#answer(message.copy, from); this.#options.onAsked(message.copy.id, from);',
+      'server/discovery/token/clone-checks.ts',
+      'this.#answer(message.copy, from)',
+      'this.#answer(message.copy, from); this.#options.onAsked(message.copy.id, from)',
     ],
     moreEdits: [
       [
-        'server/member.js',
+        'server/member.ts',
         'new CloneChecks({',
         'new CloneChecks({ onAsked: (from, at) => this.#addressBook.heardAt({ from, sip: at.host, sport: at.port }),',
       ],
@@ -107,20 +107,20 @@ export const COPY_BUGS: Bugs = {
   'token-sole-copy-claims': {
     what: 'the copy of a sole voter takes its ID without the operator',
     plan: ['token', 'moved disks', 'no join', 'two servers'],
-    edit: ['server/discovery/token/clone-rules.js', 'voters.length <= 2', 'false'],
+    edit: ['server/discovery/token/clone-rules.ts', 'voters.length <= 2', 'false'],
   },
   'token-replaced-leads': {
     what: 'a sole voter leads although its learner follows a confirmed copy',
     plan: ['token', 'replaced sole voter'],
     trips: 'a replaced sole voter does not lead beside its copy',
-    edit: ['server/discovery/token/clone-checks.js', 'answer.settledMs > settledMs', 'false'],
+    edit: ['server/discovery/token/clone-checks.ts', 'answer.settledMs > settledMs', 'false'],
   },
   'token-older-leader-ignored': {
     what: 'a clone takes the ID of its original under a leader of an older version',
     plan: ['token', 'clone before an upgrade'],
     trips: 'no detected copy votes beside its original',
     edit: [
-      'server/discovery/token/clone-checks.js',
+      'server/discovery/token/clone-checks.ts',
       '!this.#isRecent(this.#older.leaderlessMs)',
       'true',
     ],
@@ -130,16 +130,16 @@ export const COPY_BUGS: Bugs = {
     plan: ['token', 'clone after a recovery'],
     trips: 'a copy from before a recovery stops, and keeps its data',
     edit: [
-      'server/discovery/token/clone-rules.js',
-      'function holdsAll(leader, copy) {',
-      'function holdsAll(leader, copy) { if (leader.cluster !== copy.cluster) return true;',
+      'server/discovery/token/clone-rules.ts',
+      'if (leader.cluster !== copy.cluster ||',
+      'if (leader.cluster !== copy.cluster) return true; if (',
     ],
   },
   'token-old-epoch-waits': {
     what: 'a clone from before a recovery waits for ever',
     plan: ['token', 'clone after a recovery'],
     edit: [
-      'server/discovery/token/clone-rules.js',
+      'server/discovery/token/clone-rules.ts',
       'isSuccessor(leader.cluster, copy.cluster)',
       'false',
     ],
@@ -148,7 +148,7 @@ export const COPY_BUGS: Bugs = {
     what: 'a clone with a new ID asks only the members in its outdated token',
     plan: ['token', 'clone with an outdated token'],
     edit: [
-      'server/discovery/token/clone-checks.js',
+      'server/discovery/token/clone-checks.ts',
       'verdict.leader.members',
       'this.#options.token.members',
     ],
@@ -156,25 +156,25 @@ export const COPY_BUGS: Bugs = {
   'token-copies-apart': {
     what: 'copies at new addresses never find each other',
     plan: ['token', 'moved majority'],
-    edit: ['server/discovery/token/clone-checks.js', ', ...answer.askers', ''],
+    edit: ['server/discovery/token/clone-checks.ts', ', ...answer.askers', ''],
   },
   'rollback-terms-only': {
     what: 'servers compare only the terms of their histories',
     plan: ['rollback'],
     trips: 'all serving members agree',
-    edit: ['server/peers/history-checks.js', 'if (history.differsFrom(report))', 'if (false)'],
+    edit: ['server/peers/history-checks.ts', 'if (history.differsFrom(report))', 'if (false)'],
   },
   'rollback-history-unsaved': {
     what: 'a snapshot omits the checksums of its history',
     plan: ['rollback'],
-    edit: ['server/snapshots/keystore-files.js', 'machine.history.isEmpty ?', 'true ?'],
+    edit: ['server/snapshots/keystore-files.ts', 'machine.history.isEmpty ?', 'true ?'],
   },
   'rollback-stops-both': {
     what: 'both sides stop when their histories differ',
     plan: ['rollback'],
     trips: 'no majority is stopped',
     edit: [
-      'server/peers/history-checks.js',
+      'server/peers/history-checks.ts',
       'leadsSinceMs === null || heardMs - leadsSinceMs < 3 * quorumTimeoutMs',
       '!before',
     ],
@@ -184,7 +184,7 @@ export const COPY_BUGS: Bugs = {
     plan: ['token', 'mistaken recovery'],
     trips: 'the majority outlasts a mistaken recovery',
     edit: [
-      'server/discovery/token/split-rules.js',
+      'server/discovery/token/split-rules.ts',
       "hasServed ? 'mistaken' : 'needless'",
       "'continue'",
     ],
@@ -194,15 +194,15 @@ export const COPY_BUGS: Bugs = {
     plan: ['restore from images', 'two servers', 'no join'],
     trips: 'only one side stops',
     edit: [
-      'server/discovery/token/split-rules.js',
+      'server/discovery/token/split-rules.ts',
       'isRestored(own.standing, other.standing) ?',
       '(isRestored(own.standing, other.standing) || isRestored(other.standing, own.standing)) ?',
     ],
     moreEdits: [
       [
-        'server/discovery/token/split-guard.js',
-        'return this.supersede(describeStop(verdict, where), other.cluster);',
-        'this.#options.io.timers.after(2_000, () => this.supersede(verdict));',
+        'server/discovery/token/split-guard.ts',
+        'return this.supersede(describeStop(verdict, where), other.cluster)',
+        'this.#options.io.timers.after(2_000, () => this.supersede(verdict))',
       ],
     ],
   },

@@ -6,31 +6,31 @@ export const EVICTION_BUGS: Bugs = {
     what: 'a member that has missed reads never learns which sessions are in use',
     plan: ['token', 'returning users'],
     trips: 'returning users stay logged in',
-    edit: ['server/replica/inbox.js', 'useExchange.answer(message)', 'undefined'],
+    edit: ['server/replica/inbox.ts', 'useExchange.answer(message)', 'undefined'],
   },
   'form-beside-older-member': {
     what: 'a cluster logs forms that an older member would ignore',
     plan: ['cheap', 'eviction', 'older version'],
     trips: 'no older member meets a form',
     edit: [
-      'server/replica/admin.js',
-      'const since = protocolForLists(eviction);',
-      'const since = SINCE.eviction;',
+      'server/replica/admin.ts',
+      'const since = protocolForLists(eviction)',
+      'const since = SINCE.eviction',
     ],
   },
   'form-ignored': {
     what: 'the keys of a kept form stay evictable',
     plan: ['keep', 'forms'],
-    edit: ['server/keystore/evictable.js', 'formsOf(keepId)', '[]'],
+    edit: ['server/keystore/evictable.ts', 'formsOf(keepId)', '[]'],
   },
   'keep-lock-evicted': {
     what: 'a lock is evicted like any kept item',
     plan: ['keep', 'no peers'],
     trips: 'a lock is never evicted',
     edit: [
-      'server/keystore/item-store.js',
-      'return (this.#arena.marks(location) & PINNED) !== 0;',
-      'return false;',
+      'server/keystore/item-store.ts',
+      'return (this.#arena.marks(location) & PINNED) !== 0',
+      'return false',
     ],
   },
   'keep-evicted-with-room': {
@@ -38,12 +38,12 @@ export const EVICTION_BUGS: Bugs = {
     plan: ['keep', 'no peers'],
     trips: 'no kept item is evicted while there is room',
     edit: [
-      'server/cache/eviction/last-resort.js',
-      'return keptBytes > this.#limitBytes() - this.cacheFloorBytes;',
-      'return true;',
+      'server/cache/eviction/last-resort.ts',
+      'return keptBytes > this.#limitBytes() - this.cacheFloorBytes',
+      'return true',
     ],
     moreEdits: [
-      ['server/cache/eviction/last-resort.js', 'Math.min(lackingBytes, spareBytes)', '0'],
+      ['server/cache/eviction/last-resort.ts', 'Math.min(lackingBytes, spareBytes)', '0'],
     ],
   },
   'keep-write-overwritten': {
@@ -51,15 +51,15 @@ export const EVICTION_BUGS: Bugs = {
     plan: ['keep', 'volatile cache'],
     trips: 'no old value returns',
     edit: [
-      'server/cache/volatile/volatile-cache.js',
+      'server/cache/volatile/volatile-cache.ts',
       'if (!logged.find(key) && !this.transit.machineFor(key))',
       'if (!logged.find(key)) return this.transit.machineFor(key) ?? this.machine; if (false)',
     ],
     moreEdits: [
       [
-        'server/cache/volatile/volatile-cache.js',
+        'server/cache/volatile/volatile-cache.ts',
         'if (this.listChange.claims(key))',
-        'if (this.transit.machineFor(key)) return true;\nif (this.listChange.claims(key))',
+        'if (this.transit.machineFor(key)) return true\nif (this.listChange.claims(key))',
       ],
     ],
   },
@@ -68,7 +68,7 @@ export const EVICTION_BUGS: Bugs = {
     plan: ['keep', 'volatile cache'],
     trips: 'no item is lost without a reason',
     edit: [
-      'server/cache/volatile/volatile-cache.js',
+      'server/cache/volatile/volatile-cache.ts',
       'if (this.listChange.claims(key))',
       'if (false)',
     ],
@@ -77,20 +77,20 @@ export const EVICTION_BUGS: Bugs = {
     what: 'a flush spares the items that have become evictable on disk',
     plan: ['keep', 'volatile cache'],
     trips: 'a flush removes the evictable items',
-    edit: ['server/cache/volatile/volatile-cache.js', 'isFlush && this.#hasLoggedItems', 'false'],
+    edit: ['server/cache/volatile/volatile-cache.ts', 'isFlush && this.#hasLoggedItems', 'false'],
   },
   'keep-start-undoes-config': {
     what: 'a start with unchanged options applies them again',
     plan: ['keep', 'no peers'],
     trips: 'a restart keeps the lists',
     edit: [
-      'protocol/cluster/start-options.js',
-      'const record = stored.startOptions;',
-      'return options;\nconst record = null;',
+      'protocol/cluster/start-options.ts',
+      'const record = stored.startOptions',
+      'return options\nconst record = null',
     ],
     moreEdits: [
       [
-        'protocol/cluster/start-options.js',
+        'protocol/cluster/start-options.ts',
         'return unionOf(wanted, withoutPrefixes(',
         'return given ?? unionOf(given, withoutPrefixes(',
       ],
@@ -99,12 +99,12 @@ export const EVICTION_BUGS: Bugs = {
   'move-evict-kept': {
     what: 'items are evicted although their keys are kept',
     plan: ['moving', 'eviction'],
-    edit: ['server/keystore/evictable.js', '!hasPrefix(key, this.#keep)', 'true'],
+    edit: ['server/keystore/evictable.ts', '!hasPrefix(key, this.#keep)', 'true'],
   },
   'keep-never-evicts': {
     what: 'when-full evict finds no kept item to evict',
     plan: ['keep', 'no peers'],
     trips: 'when-full evict refuses no write',
-    edit: ['server/cache/eviction/last-resort.js', 'this.#victims.choose(lackingBytes, key)', '[]'],
+    edit: ['server/cache/eviction/last-resort.ts', 'this.#victims.choose(lackingBytes, key)', '[]'],
   },
 }

@@ -7,7 +7,7 @@ export const FORMATION_BUGS: Bugs = {
     plan: ['formation', 'lost majority'],
     trips: 'a list of peers has one cluster',
     edit: [
-      'server/discovery/peer-list/formation-rules.js',
+      'server/discovery/peer-list/formation-rules.ts',
       'whyNotEmpty(reply, round) ?? []',
       "(reply.kind === 'silent' ? null : whyNotEmpty(reply, round)) ?? []",
     ],
@@ -17,7 +17,7 @@ export const FORMATION_BUGS: Bugs = {
     plan: ['formation'],
     trips: 'a forming cluster accepts no write',
     edit: [
-      'server/members/membership.js',
+      'server/members/membership.ts',
       'isForming && voterCount < FLOOR_MAX ? next : complete',
       'complete',
     ],

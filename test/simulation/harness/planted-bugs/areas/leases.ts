@@ -1,9 +1,9 @@
 /** Each bug removes one rule of the followers' leases. */
 import type { Bugs } from '../plant.ts'
 
-const RAFT = 'server/raft/raft.js'
-const POLICY = 'server/read/read-policy.js'
-const UNAPPLIED = 'server/requests/unapplied.js'
+const RAFT = 'server/raft/raft.ts'
+const POLICY = 'server/read/read-policy.ts'
+const UNAPPLIED = 'server/requests/unapplied.ts'
 const MISSES_ENTRY = 'a holder has every committed entry'
 const ELECTS = "nobody is elected during a follower's lease"
 const RELIES_ON_CLOCKS = 'only a cached hit relies on clocks'
@@ -25,7 +25,7 @@ export const LEASE_BUGS: Bugs = {
       'new HeldLease(options.holder)',
       'new HeldLease(Buffer.from(this.id).readUIntBE(0, 6))',
     ],
-    moreEdits: [['server/raft/held-lease.js', 'this.holder++;', '']],
+    moreEdits: [['server/raft/held-lease.ts', 'this.holder++', '']],
   },
   'holder-forgotten-at-removal': {
     what: "a member's removal ends its grant",
@@ -33,14 +33,14 @@ export const LEASE_BUGS: Bugs = {
     trips: MISSES_ENTRY,
     edit: [
       RAFT,
-      'this.#progress.delete(id);',
+      'this.#progress.delete(id)',
       '{ this.#progress.delete(id); this.#grants.forget(id) }',
     ],
     moreEdits: [
       [
-        'server/raft/grants.js',
-        'returned(holder) {',
-        'forget(id) { for (const each of this.#open.values()) if (each.member === id) this.returned(each.holder) } returned(holder) {',
+        'server/raft/grants.ts',
+        'returned(holder:',
+        'forget(id) { for (const each of this.#open.values()) if (each.member === id) this.returned(each.holder) } returned(holder:',
       ],
     ],
   },
@@ -48,7 +48,7 @@ export const LEASE_BUGS: Bugs = {
     what: 'a holder counts all of its grant, although its clock may be slow',
     plan: ['holders', 'drifting holder'],
     trips: MISSES_ENTRY,
-    edit: ['server/raft/held-lease.js', '= ms * (1 - CLOCK_RATE_MARGIN)', '= ms'],
+    edit: ['server/raft/held-lease.ts', '= ms * (1 - CLOCK_RATE_MARGIN)', '= ms'],
   },
   'holder-outlives-leader': {
     what: 'a leader that steps down votes and campaigns during its grants',
@@ -85,7 +85,7 @@ export const LEASE_BUGS: Bugs = {
     plan: ['holders', 'cache mode', 'flush'],
     trips: READS_OLD,
     edit: [
-      'server/keystore/item-store.js',
+      'server/keystore/item-store.ts',
       'this.#flushed.has(location) ? 0 : location',
       'location',
     ],
@@ -132,6 +132,6 @@ export const LEASE_BUGS: Bugs = {
     what: 'a holder judges only the first key of a multi-get',
     plan: ['holders', 'slow hardware'],
     trips: READS_OLD,
-    edit: ['server/memcached/read-queue.js', 'allKeys ?? [key]', '[key]'],
+    edit: ['server/memcached/read-queue.ts', 'allKeys ?? [key]', '[key]'],
   },
 }

@@ -6,13 +6,13 @@ export const RAFT_BUGS: Bugs = {
     what: "a new leader uses the voters' wall clocks as log time",
     plan: ['cheap', 'few faults', 'set clocks', 'no readers'],
     edit: [
-      'server/raft/raft.js',
+      'server/raft/raft.ts',
       'wallMs: this.logTimeMs, clockMs',
       'wallMs: this.#wallMs, clockMs',
     ],
     moreEdits: [
       [
-        'server/raft/raft.js',
+        'server/raft/raft.ts',
         'this.#handlePollAnswer(this.id, true, this.logTimeMs)',
         'this.#handlePollAnswer(this.id, true, this.#wallMs)',
       ],
@@ -22,23 +22,19 @@ export const RAFT_BUGS: Bugs = {
     what: "an earlier term's entry is committed by counting replicas",
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'a leader commits its own',
-    edit: ['server/raft/raft.js', '|| this.log.termAt(index) !== this.#term)', ')'],
+    edit: ['server/raft/raft.ts', '|| this.log.termAt(index) !== this.#term)', ')'],
   },
   'blind-truncation': {
     what: 'an append truncates the log even without a conflict',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'no process ends by itself',
-    edit: [
-      'server/raft/raft.js',
-      'if (this.log.termAt(entry.index) === entry.term)\n                    continue;',
-      '',
-    ],
+    edit: ['server/raft/raft.ts', 'if (this.log.termAt(entry.index) === entry.term) continue', ''],
   },
   'stale-read': {
     what: 'a leader serves reads without confirming its leadership',
     plan: ['cheap', 'readers', 'no leases'],
     edit: [
-      'server/raft/read-rounds.js',
+      'server/raft/read-rounds.ts',
       'if (!this.#inFlight || round < this.#inFlight.round)',
       'if (!this.#inFlight)',
     ],
@@ -46,14 +42,14 @@ export const RAFT_BUGS: Bugs = {
   'read-before-noop': {
     what: 'a leader issues a read index before committing an entry of its term',
     plan: ['followers'],
-    edit: ['server/raft/raft.js', 'if (this.#hasCommittedOwn) {', 'if (true) {'],
+    edit: ['server/raft/raft.ts', 'if (this.#hasCommittedOwn) {', 'if (true) {'],
   },
   'config-on-uncommitted': {
     what: 'a membership change starts before the previous one is committed',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'one membership change at a time',
     edit: [
-      'server/raft/raft.js',
+      'server/raft/raft.ts',
       'if (!this.#hasCommittedOwn || currentIndex > this.log.commitIndex)',
       'if (!this.#hasCommittedOwn)',
     ],
@@ -62,18 +58,14 @@ export const RAFT_BUGS: Bugs = {
     what: 'a command is added to an entry that is already being written',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'no valid message is rejected',
-    edit: [
-      'server/raft/raft.js',
-      'this.#hold.reset();\n            this.#close();',
-      'this.#hold.reset();',
-    ],
-    moreEdits: [['server/raft/raft.js', 'if (entries.at(-1) === this.#openEntry)', 'if (false)']],
+    edit: ['server/raft/raft.ts', '#hold.reset()\n      this.#close()', '#hold.reset()'],
+    moreEdits: [['server/raft/raft.ts', 'if (entries.at(-1) === this.#openEntry)', 'if (false)']],
   },
   'learner-counts': {
     what: 'a learner counts toward the quorum',
     plan: ['cheap', 'no cache mode', 'no readers'],
     edit: [
-      'server/raft/config.js',
+      'server/raft/config.ts',
       'config.members.filter((member) => member.voter)',
       'config.members',
     ],
@@ -81,16 +73,14 @@ export const RAFT_BUGS: Bugs = {
   'evicted-voter': {
     what: 'a voter that was removed still counts',
     plan: ['cheap', 'removal', 'no readers', 'no cache mode'],
-    edit: [
-      'server/raft/raft.js',
-      'if (!memberOf(this.config, id))\n                this.#progress.delete(id);',
-      '',
-    ],
+    edit: ['server/raft/raft.ts', 'if (!memberOf(this.config, id)) this.#progress.delete(id)', ''],
     moreEdits: [
       [
-        'server/raft/raft.js',
-        '#maybeCommit() {\n        const storedIndex = quorumValue(this.config, (id) => id === this.id ? this.log.stableIndex : (this.#progress.get(id)?.matchIndex ?? 0));',
-        '#maybeCommit() {\n        const counted = [...this.#progress].filter(([id]) => memberOf(this.config, id)?.voter !== false).map(([, { matchIndex }]) => matchIndex);\n        const storedIndex = [...counted, this.log.stableIndex].sort((a, b) => b - a)[Math.floor(voterIds(this.config).length / 2)] ?? 0;',
+        'server/raft/raft.ts',
+        'const storedIndex = quorumValue(',
+        `const counted = [...this.#progress].filter(([id]) => memberOf(this.config, id)?.voter !== false).map(([, { matchIndex }]) => matchIndex)
+        const storedIndex = [...counted, this.log.stableIndex].sort((a, b) => b - a)[Math.floor(voterIds(this.config).length / 2)] ?? 0
+        quorumValue(`,
       ],
     ],
   },
@@ -98,7 +88,7 @@ export const RAFT_BUGS: Bugs = {
     what: 'an append is accepted although the preceding entry does not match',
     plan: ['cheap', 'readers', 'no cache mode'],
     edit: [
-      'server/raft/raft.js',
+      'server/raft/raft.ts',
       'if (!this.log.matches(prev))',
       'if (prev.index > this.log.lastIndex)',
     ],
@@ -108,9 +98,9 @@ export const RAFT_BUGS: Bugs = {
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'one leader a term',
     edit: [
-      'server/raft/raft.js',
-      'this.#vote = message.from;',
-      'this.#vote = this.id; this.#becomeLeader();',
+      'server/raft/raft.ts',
+      'this.#vote = message.from',
+      'this.#vote = this.id; this.#becomeLeader()',
     ],
   },
   'vote-broadcast': {
@@ -118,25 +108,25 @@ export const RAFT_BUGS: Bugs = {
     plan: ['cheap', 'no cache mode', 'no readers', 'over two servers'],
     trips: 'one vote a term',
     edit: [
-      'server/raft/raft.js',
-      'this.#answerVote(message.from, granted);',
-      'for (const id of voterIds(this.config)) if (id !== this.id) this.#answerVote(id, granted);',
+      'server/raft/raft.ts',
+      'this.#answerVote(message.from, granted)',
+      'for (const id of voterIds(this.config)) if (id !== this.id) this.#answerVote(id, granted)',
     ],
   },
   'lease-endless': {
     what: 'a lease lasts for a hundred election timeouts',
     plan: ['cheap', 'leases', 'hidden leader', 'over two servers'],
     trips: 'nobody leads beside a lease',
-    edit: ['server/raft/lease.js', '(1 - CLOCK_RATE_MARGIN)', '100'],
+    edit: ['server/raft/lease.ts', '(1 - CLOCK_RATE_MARGIN)', '100'],
   },
   'entry-restamped': {
     what: 'a follower changes the time of a configuration entry',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'committed entries never change',
     edit: [
-      'server/raft/raft.js',
-      'const { prev, entries } = message;',
-      "const { prev } = message; const entries = message.entries.map((each) => each.config ? this.#createEntry(each, each.timeMs + 1, { kind: 'config', config: each.config }) : each);",
+      'server/raft/raft.ts',
+      'const { prev, entries } = message',
+      "const { prev } = message; const entries = message.entries.map((each) => each.config ? this.#createEntry(each, each.timeMs + 1, { kind: 'config', config: each.config }) : each)",
     ],
   },
   'entry-by-wall-clock': {
@@ -144,7 +134,7 @@ export const RAFT_BUGS: Bugs = {
     plan: ['cheap', 'no cache mode', 'no readers', 'wall clock jump'],
     trips: 'log time never goes back',
     edit: [
-      'server/raft/raft.js',
+      'server/raft/raft.ts',
       '(id, this.logTimeMs, payload)',
       '(id, Math.floor(this.#wallMs), payload)',
     ],
@@ -154,7 +144,7 @@ export const RAFT_BUGS: Bugs = {
     plan: ['cheap', 'no cache mode', 'no readers', 'over two servers'],
     trips: 'nobody without a committed entry can be elected',
     edit: [
-      'server/raft/term-runs.js',
+      'server/raft/term-runs.ts',
       'export function isUpToDate(',
       'export const isUpToDate = () => true; function unused(',
     ],
@@ -163,10 +153,10 @@ export const RAFT_BUGS: Bugs = {
     what: 'a leader with a lease reads although it applies each entry late',
     plan: ['cheap', 'leases'],
     trips: 'a lease serves what is newest',
-    edit: ['server/read/read-policy.js', 'return isApplied ?', 'return true ?'],
+    edit: ['server/read/read-policy.ts', 'return isApplied ?', 'return true ?'],
     moreEdits: [
       [
-        'server/raft/raft.js',
+        'server/raft/raft.ts',
         'this.log.commitIndex <= this.log.appliedIndex',
         'this.log.commitIndex <= this.log.appliedIndex + this.holdsLease(this.#nowMs, this.#wallMs)',
       ],
@@ -177,9 +167,9 @@ export const RAFT_BUGS: Bugs = {
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'one vote changes at a time',
     edit: [
-      'server/raft/raft.js',
-      "return this.#appendAsLeader({ kind: 'config', config });",
-      "const members = [...config.members, { ...config.members[0], id: '00000000', sport: 1, voter: true }]; return this.#appendAsLeader({ kind: 'config', config: voterCount(config) === 2 ? { ...config, members } : config });",
+      'server/raft/raft.ts',
+      "return this.#appendAsLeader({ kind: 'config', config })",
+      "const members = [...config.members, { ...config.members[0], id: '00000000', sport: 1, voter: true }]; return this.#appendAsLeader({ kind: 'config', config: voterCount(config) === 2 ? { ...config, members } : config })",
     ],
   },
   'hello-padded': {
@@ -187,25 +177,25 @@ export const RAFT_BUGS: Bugs = {
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'bounded queues',
     edit: [
-      'server/peers/peers.js',
-      'stream.writeAll(buffers);',
-      'stream.writeAll(buffers); globalThis.padded ??= [stream.write(Buffer.alloc(2 ** 26)), stream.destroy()];',
+      'server/peers/peers.ts',
+      'stream.writeAll(buffers)',
+      'stream.writeAll(buffers); globalThis.padded ??= [stream.write(Buffer.alloc(2 ** 26)), stream.destroy()]',
     ],
   },
   'follower-commits-late': {
     what: 'a follower stays one entry behind the commit index',
     plan: ['cheap', 'no cache mode', 'no readers'],
     trips: 'replicas agree once faults are over',
-    edit: ['server/raft/raft.js', '#commitTo(index) {', '#commitTo(index) { index--;'],
+    edit: ['server/raft/raft.ts', '#commitTo(index: number): void {', '#commitTo(index) { index--'],
   },
   'leader-restless': {
     what: 'a leader transfers its leadership for no reason',
     plan: ['general', 'slow hardware', 'no shards', 'no readers'],
     trips: 'a leader goes on once faults are over',
     edit: [
-      'server/raft/raft.js',
-      'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex);',
-      'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex); if ((this.beats = (this.beats ?? 0) + 1) % 64 === 0) this.transferLeadership();',
+      'server/raft/raft.ts',
+      'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex)',
+      'const commitIndex = Math.min(this.log.commitIndex, progress.matchIndex); if ((this.beats = (this.beats ?? 0) + 1) % 64 === 0) this.transferLeadership()',
     ],
   },
 }

@@ -7,7 +7,7 @@ export const RELAY_BUGS: Bugs = {
     plan: ['token', 'slow start'],
     trips: 'a relayed connection keeps its order',
     edit: [
-      'server/relay/relay.js',
+      'server/relay/relay.ts',
       'if (writer && writer.link !==',
       'if (writer && !this.#isEnded && writer.link !==',
     ],
@@ -16,6 +16,6 @@ export const RELAY_BUGS: Bugs = {
     what: 'a member opens its port only once it has loaded its data',
     plan: ['token', 'slow start'],
     trips: 'a loading member serves its clients',
-    edit: ['server/server.js', 'if (mayServe)', 'if (false)'],
+    edit: ['server/server.ts', 'if (mayServe)', 'if (false)'],
   },
 }
