@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * Builds what a task needs and runs it. The npm scripts `suite`, `check`, `bench`, `package` and `docs` call
+ * Builds `dist` and runs a task. The npm scripts `suite`, `check`, `bench`, `package` and `docs` call
  *
  *     node run.mjs SCRIPT NAME [ARGUMENT...]
  *
@@ -18,14 +18,11 @@ import { constants } from 'node:os'
  *
  * @typedef {object} Task
  * @property {string} purpose
- * @property {Command[]} setup
  * @property {Command} command
  */
 
 /** @type {Command} */
 const BUILD = { program: process.execPath, args: ['prepare.mjs', 'test'] }
-/** @type {Command} */
-const COMPILE_TESTS = { program: 'tsc', args: ['-p', 'tsconfig.sim.json'] }
 
 /** @type {Record<string, Record<string, Task>>} */
 const SCRIPTS = {
@@ -34,48 +31,47 @@ const SCRIPTS = {
     integration: suite('integration', 'fault tests, simulated scenarios and real clusters'),
     compat: suite('compat', 'client libraries, the browser, examples and upgrades'),
     stress: suite('stress', "short fuzzer and torture runs, and the benchmark's tests"),
-    all: compiled('the gate for a release: every test and planted bug', 'test/release-gate/main'),
-    long: {
-      ...vitest('every test, with more rounds and fresh seeds; takes hours', [], { LONG: '1' }),
-      setup: [BUILD, COMPILE_TESTS],
-    },
+    all: program('the gate for a release: every test and planted bug', 'test/release-gate/main.ts'),
+    long: vitest('every test, with more rounds and fresh seeds; takes hours', [], { LONG: '1' }),
   },
   check: {
-    install: compiled('install the package as users do', 'test/compat/install/main'),
-    memcached: compiled("run memcached's own tests", 'test/compat/memcached-suite/main'),
-    differential: compiled('compare replies with memcached', 'test/compat/differential/main'),
-    torture: compiled('inject faults into real processes', 'test/stress/torture/main'),
-    fuzz: compiled('send mutated requests and messages', 'test/stress/fuzz/main', ['--expose-gc']),
-    guards: compiled('list the guards that no test notices', 'test/guards/main'),
+    install: program('install the package as users do', 'test/compat/install/main.ts'),
+    memcached: program("run memcached's own tests", 'test/compat/memcached-suite/main.ts'),
+    differential: program('compare replies with memcached', 'test/compat/differential/main.ts'),
+    torture: program('inject faults into real processes', 'test/stress/torture/main.ts'),
+    fuzz: program('send mutated requests and messages', 'test/stress/fuzz/main.ts', [
+      '--expose-gc',
+    ]),
+    guards: program('list the guards that no test notices', 'test/guards/main.ts'),
   },
   bench: {
-    main: compiled('throughput and latency, compared with other stores', 'bench/main'),
-    pair: compiled('throughput, compared with another build', 'bench/pair'),
-    pages: compiled('whole pages of Django, Rails and PHP across a network', 'bench/pages'),
-    restarts: compiled('the outage when a full server restarts', 'bench/restarts'),
-    member: compiled('the wait at a member that loads or catches up', 'bench/member'),
-    growth: compiled('the costs of a cache of gigabytes', 'bench/growth'),
-    failover: compiled('the wait at the other members when the leader fails', 'bench/failover'),
-    service: compiled('the wait of open connections during systemctl restart', 'bench/service'),
-    shards: compiled('throughput and keys per server with 1, 3 and 5 copies', 'bench/shards'),
-    profile: compiled('CPU profile of one workload', 'bench/profile'),
-    cache: compiled('eviction, memory use and cache mode', 'bench/cache'),
-    watch: compiled('cost and latency of watches', 'bench/watch'),
-    runtime: compiled('peak memory, pages from a cold start, and idle CPU', 'bench/runtime'),
+    main: program('throughput and latency, compared with other stores', 'bench/main.ts'),
+    pair: program('throughput, compared with another build', 'bench/pair.ts'),
+    pages: program('whole pages of Django, Rails and PHP across a network', 'bench/pages.ts'),
+    restarts: program('the outage when a full server restarts', 'bench/restarts.ts'),
+    member: program('the wait at a member that loads or catches up', 'bench/member.ts'),
+    growth: program('the costs of a cache of gigabytes', 'bench/growth.ts'),
+    failover: program('the wait at the other members when the leader fails', 'bench/failover.ts'),
+    service: program('the wait of open connections during systemctl restart', 'bench/service.ts'),
+    shards: program('throughput and keys per server with 1, 3 and 5 copies', 'bench/shards.ts'),
+    profile: program('CPU profile of one workload', 'bench/profile.ts'),
+    cache: program('eviction, memory use and cache mode', 'bench/cache.ts'),
+    watch: program('cost and latency of watches', 'bench/watch.ts'),
+    runtime: program('peak memory, pages from a cold start, and idle CPU', 'bench/runtime.ts'),
   },
   package: {
-    linux: compiled('a .deb, and a tarball if Node.js can be included', 'packaging/main'),
+    linux: program('a .deb, and a tarball if Node.js can be included', 'packaging/main.ts'),
   },
   docs: {
     reference: vitest('regenerate the command and metrics references, and the client settings', [
       'test/unit/reference.test.ts',
       '--update',
     ]),
-    output: compiled(
+    output: program(
       'recapture the output of the commands in the manual',
-      'test/support/docs/capture',
+      'test/support/docs/capture.ts',
     ),
-    page: compiled('recapture the screenshots of the web page', 'bench/page-pictures'),
+    page: program('recapture the screenshots of the web page', 'bench/page-pictures.ts'),
   },
 }
 
@@ -104,7 +100,7 @@ async function main([script = '', ...args]) {
   const task = Object.hasOwn(tasks, name) ? tasks[name] : undefined
   if (task === undefined) fail(`${script}: unknown name "${name}"\n\n${usage}`)
 
-  for (const command of task.setup) await run(command)
+  await run(BUILD)
   const taskArgs = isNamed ? args.slice(1) : args
   await run({ ...task.command, args: [...task.command.args, ...taskArgs] })
 }
@@ -119,7 +115,6 @@ async function main([script = '', ...args]) {
 function vitest(purpose, args, env = {}) {
   return {
     purpose,
-    setup: [BUILD],
     command: { program: 'vitest', args: ['run', ...args], env: { BUILT: '1', ...env } },
   }
 }
@@ -130,19 +125,18 @@ function vitest(purpose, args, env = {}) {
  * @returns {Task}
  */
 function suite(name, purpose) {
-  return { ...vitest(purpose, [], { SUITE: name }), setup: [BUILD, COMPILE_TESTS] }
+  return vitest(purpose, [], { SUITE: name })
 }
 
 /**
- * A task that compiles and runs a program of `test`, `bench` or `packaging`.
+ * A task that runs a program of `test`, `bench` or `packaging`.
  * @param {string} purpose
- * @param {string} source The program's path, without its extension.
+ * @param {string} path
  * @param {string[]} nodeFlags
  * @returns {Task}
  */
-function compiled(purpose, source, nodeFlags = []) {
-  const args = ['--enable-source-maps', ...nodeFlags, `dist-test/${source}.js`]
-  return { purpose, setup: [BUILD, COMPILE_TESTS], command: { program: process.execPath, args } }
+function program(purpose, path, nodeFlags = []) {
+  return { purpose, command: { program: process.execPath, args: [...nodeFlags, path] } }
 }
 
 /**

@@ -46,7 +46,7 @@ const SETTINGS = {
   // Simulations allocate quickly, and collect less often with a larger young generation.
   execArgv: ['--max-semi-space-size=64', ...COMPILER_FLAGS],
   setupFiles: ['test/support/setup.ts'],
-  server: { deps: { external: [/\/dist\/src\//, /\/dist-test\//] } },
+  server: { deps: { external: [/\/dist\/src\//] } },
   env: {
     RUN_DIRECTORY: runDirectory(),
     // A server takes a second port for it, which another test may have drawn.

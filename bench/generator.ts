@@ -6,7 +6,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { join } from 'node:path'
 import type { Job, LoadMessage, LoadResult } from './load/job.ts'
 
-const PROGRAM = join(import.meta.dirname, 'load', 'load.js')
+const PROGRAM = join(import.meta.dirname, 'load', 'load.ts')
 
 export class Generator {
   /** Resolves when the measurement interval begins. */

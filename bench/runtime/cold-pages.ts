@@ -21,7 +21,7 @@ export async function measurePages(builds: readonly string[], rounds: number): P
   const startsMs: number[][] = []
   for (let round = 0; round < rounds; round++) {
     const memcached = await startMemcached()
-    const servers = [await startNode((port) => [join(import.meta.dirname, 'bare-cache.js'), port])]
+    const servers = [await startNode((port) => [join(import.meta.dirname, 'bare-cache.mjs'), port])]
     try {
       for (const build of builds) servers.push(await startServer(build, VOLATILE))
       const ports = [await memcached.leader(), ...servers].map(({ port }) => String(port))

@@ -3,8 +3,8 @@
  * fixed-length requests to a file and to two followers, and replies once it and one follower have
  * synced them. It batches like raftcached, but has no parsing, items, checksums or elections.
  *
- *     node bare-log.js follower FILE PORT
- *     node bare-log.js leader FILE PORT REQUEST_BYTES FOLLOWER_PORT FOLLOWER_PORT
+ *     node bare-log.ts follower FILE PORT
+ *     node bare-log.ts leader FILE PORT REQUEST_BYTES FOLLOWER_PORT FOLLOWER_PORT
  */
 import { fdatasync, openSync, writev } from 'node:fs'
 import net from 'node:net'

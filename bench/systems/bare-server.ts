@@ -1,7 +1,7 @@
 /**
  * The baseline for reads: a plain Node socket server that answers every line as a get hit.
  *
- *     node bare-server.js PORT VALUE_BYTES
+ *     node bare-server.ts PORT VALUE_BYTES
  */
 import net from 'node:net'
 import { memcachedProtocol } from '../load/memcached.ts'

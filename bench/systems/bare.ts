@@ -8,8 +8,8 @@ import { ask, Programs } from './programs.ts'
 import type { StartOptions, System } from './system.ts'
 
 const HOST = '127.0.0.1'
-const SERVER = join(import.meta.dirname, 'bare-server.js')
-const LOG = join(import.meta.dirname, 'bare-log.js')
+const SERVER = join(import.meta.dirname, 'bare-server.ts')
+const LOG = join(import.meta.dirname, 'bare-log.ts')
 const FOLLOWERS = ['follower-1', 'follower-2'] as const
 const FILE = 'log'
 const NAMES = { name: 'bare', protocol: 'memcached' } as const

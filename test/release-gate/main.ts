@@ -103,10 +103,6 @@ function isInPart(_: unknown, at: number): boolean {
   return at % partCount === part - 1
 }
 
-function compiled(name: string, source: string, ...args: string[]): Step {
-  return { name, args: ['--enable-source-maps', `dist-test/test/${source}/main.js`, ...args] }
-}
-
 /** @returns this part's share of the files, the slowest first. */
 function filesInPart(isWanted: (file: string) => boolean): string[] {
   // The first parts have the programs, so the last part gets the slowest file.
@@ -128,10 +124,12 @@ function togetherSteps(): Step[] {
 
 /** @returns a step for each program, and for each file that runs alone. */
 function separateSteps(): Step[] {
-  const torture = (name: string, ...flags: string[]): Step =>
-    compiled(name, 'stress/torture', ...flags, '--seconds', TORTURE_SECONDS)
+  const torture = (name: string, ...flags: string[]): Step => ({
+    name,
+    args: ['test/stress/torture/main.ts', ...flags, '--seconds', TORTURE_SECONDS],
+  })
   const programs = [
-    compiled('packaging', 'compat/install'),
+    { name: 'packaging', args: ['test/compat/install/main.ts'] },
     torture('torture'),
     torture('torture of a token cluster', '--token'),
   ]
@@ -142,8 +140,13 @@ function separateSteps(): Step[] {
 
 function computingSteps(): Step[] {
   const bugs = PLANTED_BUGS.filter(isInPart).map(({ name }) => name)
+  const search = {
+    name: 'planted bugs',
+    args: ['test/simulation/harness/main.ts', '--bug', ...bugs],
+    env: { NODE_COMPILE_CACHE: join(runDirectory(), 'compile-cache') },
+  }
   return [
     ...tests('tests that only compute', filesInPart(onlyComputes), { IN_BACKGROUND: '1' }),
-    ...(bugs.length > 0 ? [compiled('planted bugs', 'simulation/harness', '--bug', ...bugs)] : []),
+    ...(bugs.length > 0 ? [search] : []),
   ]
 }

@@ -6,7 +6,7 @@
  * they skip optional features.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { parseMemccapable } from './memccapable.ts'
 import type { Address, Role } from './servers.ts'
 import { RUN, type TestFile } from './suite.ts'
@@ -31,12 +31,12 @@ export const memccapable: Program = {
 
 export function perlTest(file: TestFile, testDirectory: string): Program {
   const path = file.without ? `./${file.name}.t` : join(testDirectory, `${file.name}.t`)
-  const includes = [join(testDirectory, 'lib'), moduleDirectory()].map((name) => `-I${name}`)
+  const includes = [join(testDirectory, 'lib'), import.meta.dirname].map((name) => `-I${name}`)
   return {
     seconds: SECONDS,
     ...file,
     flags: (file.flags ?? []).map((flag) =>
-      flag.replace('{t}', testDirectory).replace('{here}', moduleDirectory()),
+      flag.replace('{t}', testDirectory).replace('{here}', import.meta.dirname),
     ),
     command: () => ['perl', ...includes, '-MAdapted', path],
     env: (role, { host, port }): Record<string, string> => ({
@@ -50,7 +50,7 @@ export function perlTest(file: TestFile, testDirectory: string): Program {
 
 /** Also writes copies of the tests that have a `without` passage removed. */
 export function writeBuildDirectory(directory: string, testDirectory: string): void {
-  const launcher = `'${process.execPath}' '${join(import.meta.dirname, 'launcher.js')}'`
+  const launcher = `'${process.execPath}' '${join(import.meta.dirname, 'launcher.ts')}'`
   const commands = {
     'memcached-debug': `[ "$1" = -h ] && exec echo "$MEMCACHED_HELP"\nexec ${launcher} "$@"`,
     // Users come from the server's auth file.
@@ -67,14 +67,5 @@ export function writeBuildDirectory(directory: string, testDirectory: string): v
     const text = readFileSync(path, 'utf8')
     if (!text.includes(without)) throw new Error(`${path} does not have: ${without}`)
     writeFileSync(join(directory, `${name}.t`), text.replace(without, ''))
-  }
-}
-
-/** The directory of Adapted.pm. Found by searching, because this module also runs compiled. */
-function moduleDirectory(): string {
-  for (let directory = import.meta.dirname; ; directory = dirname(directory)) {
-    const found = join(directory, 'test', 'compat', 'memcached-suite')
-    if (existsSync(join(found, 'Adapted.pm'))) return found
-    if (directory === dirname(directory)) throw new Error('Adapted.pm is not there')
   }
 }

@@ -30,7 +30,7 @@ export async function buildPackages(
   }
   const directory = await buildOnce(`packages-${compressor}`, async (out) => {
     const node = await nodeToPackage()
-    const args = [join(ROOT, 'dist-test', 'packaging', 'main.js'), '--out', out, '--node', node]
+    const args = [join(ROOT, 'packaging', 'main.ts'), '--out', out, '--node', node]
     const { stderr } = await execute(process.execPath, args, { cwd: ROOT, env })
     process.stdout.write(`the package contains ${/Node\.js \d+\.\S+/.exec(stderr)}\n`)
   })

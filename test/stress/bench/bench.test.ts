@@ -2,12 +2,12 @@
  * The bench from end to end, with measurements of a fraction of a second: that it runs, not
  * how fast anything is. Peers that are not installed here are left out, as the bench does.
  */
-import { execFile, execFileSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, expect, onTestFinished, test } from 'vitest'
 import type { Endpoint } from '../../../bench/load/job.ts'
 import { canCreateNamespaces } from '../../../bench/namespace.ts'
 import { canCreateWire } from '../../../bench/pages/wire.ts'
@@ -36,21 +36,15 @@ const directory = mkdtempSync(join(tmpdir(), 'raftcached-test-'))
 /** Whatever the bench makes for itself is below here, and gone at its end. */
 const temporary = mkdtempSync(join(directory, 'tmp-'))
 
-beforeAll(() => {
-  execFileSync(process.execPath, [join(ROOT, 'node_modules/.bin/tsc'), '-p', 'tsconfig.sim.json'], {
-    cwd: ROOT,
-  })
-}, 120_000)
-
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 function bench(
   program: 'failover' | 'growth' | 'main' | 'pages' | 'pair' | 'profile' | 'restarts' | 'shards',
   ...args: string[]
 ) {
-  const path = join(ROOT, 'dist-test', 'bench', `${program}.js`)
+  const path = join(ROOT, 'bench', `${program}.ts`)
   const env = { ...process.env, TMPDIR: temporary }
-  return run(process.execPath, ['--enable-source-maps', path, ...args], { cwd: directory, env })
+  return run(process.execPath, [path, ...args], { cwd: directory, env })
 }
 
 const SHORT = ['--rounds', '1', '--seconds', '0.7', '--warm-up', '0.2']

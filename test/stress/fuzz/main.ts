@@ -23,8 +23,7 @@ const RSS_BYTES_MAX = 768 * 1024 * 1024
 const PARALLEL = 16
 /** Clients that exhaust the client memory limit. */
 const GREEDY = ['sets that stop', 'lines that do not end', 'unread stats']
-/** This module runs from the compiled output, which does not contain that script. */
-const GREEDY_CLIENTS = join(import.meta.dirname, '../../../../test/support/greedy-clients.mjs')
+const GREEDY_CLIENTS = join(import.meta.dirname, '../../support/greedy-clients.mjs')
 const ENDLESS_BYTES = 64 * 1024 * 1024
 
 const flags = new Command('fuzz')

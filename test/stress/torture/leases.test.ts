@@ -1,18 +1,12 @@
 /** A short torture run. Its scenario with partitions needs root, and is left out otherwise. */
-import { execFile, execFileSync } from 'node:child_process'
-import { beforeAll, expect, test } from 'vitest'
+import { execFile } from 'node:child_process'
+import { expect, test } from 'vitest'
 import { ROOT } from '../../support/root.ts'
-
-beforeAll(() => {
-  execFileSync(process.execPath, ['node_modules/.bin/tsc', '-p', 'tsconfig.sim.json'], {
-    cwd: ROOT,
-  })
-}, 120_000)
 
 test.each(['cache-lease', 'lease'])(
   'a token cluster with %s is linearizable under faults',
   async (reads) => {
-    const program = 'dist-test/test/stress/torture/main.js'
+    const program = 'test/stress/torture/main.ts'
     const args = [program, '--token', '--reads', reads, '--seconds', '20']
     const [error, stdout] = await new Promise<[Error | null, string]>((resolve) => {
       const options = { cwd: ROOT, timeout: 280_000 }

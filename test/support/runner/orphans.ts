@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SUITES } from '../../suites.ts'
 
-const GENERATED = ['.git', 'node_modules', 'dist', 'dist-test', 'data']
+const GENERATED = ['.git', 'node_modules', 'dist', 'data']
 const TEST_NAME = /[.-](test|spec)\.[cm]?[jt]sx?$/
 /** A test that is registered when its file is loaded. */
 const TEST_CALL = /^(test|it|describe|longTest|longDescribe)[.(]/m

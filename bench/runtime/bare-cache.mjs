@@ -1,11 +1,14 @@
+// @ts-check
 /**
  * The baseline for pages: the least that a Node.js server must do for their `get`, `set` and `quit`.
+ * It is JavaScript, because stripping types would add to its start time.
  *
- *     node bare-cache.js PORT
+ *     node bare-cache.mjs PORT
  */
 import net from 'node:net'
 
-const items = new Map<string, string>()
+/** @type {Map<string, string>} */
+const items = new Map()
 
 net
   .createServer({ noDelay: true }, (socket) => {
