@@ -2,7 +2,7 @@
  * Runs commands from a pipe or a file, one at a time.
  *
  * Replies go to standard output in order. A failed command prints `error: line N: reason`, and the
- * script continues unless no server can be reached or a line is too long. At the end, standard
+ * script continues unless no server can be reached or the input is no script. At the end, standard
  * error gets the number of failures, and the exit status is that of the most severe one.
  */
 import type { Readable, Writable } from 'node:stream'
@@ -47,8 +47,7 @@ export async function runScript(
     number++
     try {
       if (bytes instanceof UsageError) throw bytes
-      // Some editors write a byte order mark at the beginning.
-      const line = number === 1 ? decode(bytes).replace(/^\ufeff/, '') : decode(bytes)
+      const line = decode(bytes)
       const warning = warnings < WARNINGS_MAX && invisibleWarning(line)
       if (warning) {
         const end = ++warnings === WARNINGS_MAX ? '; further such lines are not reported' : ''

@@ -1,32 +1,37 @@
 /** Reads secrets from the terminal without echo, or from standard input. */
+import { on } from 'node:events'
 import { createInterface } from 'node:readline'
-import { Writable } from 'node:stream'
+import { type Readable, Writable } from 'node:stream'
 import { sleep } from '../../src/io/io.ts'
+import { linesOf } from '../../src/options/text-file.ts'
+import { NO_BYTES } from '../../src/protocol/bytes.ts'
 import { io } from './io.ts'
 
-/** Browsers allow 4 KiB for a cookie, and web servers about twice as much for all cookies. */
-const COOKIE_BYTES_MAX = 64 * 1024
+/** Cookies are the longest secrets, and web servers allow about 8 KiB for all of them. */
+const INPUT_BYTES_MAX = 64 * 1024
+/** How long a pipe that stays open is read after its secret. */
+const LINGER_MS = 100
 /** The lines of a paste follow each other within this time. */
 const PASTE_MS = 150
 
 export interface HiddenInput {
-  /** Only a terminal shows the question. @returns null after Ctrl-C, or at the end of the input. */
+  /** @returns null after Ctrl-C, or at the end of the input. */
   ask(question: string): Promise<string | null>
   close(): void
 }
 
+/** Standard input must be a terminal. */
 export function openHiddenInput(signal?: AbortSignal): HiddenInput {
   const { stdin: input, stderr } = process
-  const terminal = input.isTTY === true
   const output = new Writable({ write: (_chunk, _encoding, done) => done() })
-  const reader = createInterface({ input, output, terminal, historySize: 0, signal })
+  const reader = createInterface({ input, output, terminal: true, historySize: 0, signal })
   const lines = reader[Symbol.asyncIterator]()
   return {
     async ask(question) {
-      if (terminal) stderr.write(question)
+      stderr.write(question)
       const { value, done } = await lines.next()
-      if (terminal && question !== '') stderr.write('\n')
-      return done ? null : value.replace(/^\ufeff/, '')
+      if (question !== '') stderr.write('\n')
+      return done ? null : value
     },
     close: () => reader.close(),
   }
@@ -55,12 +60,26 @@ export async function readCookie(): Promise<string> {
 }
 
 async function readCookieFile(): Promise<string> {
-  let text = ''
-  for await (const chunk of process.stdin.setEncoding('utf8')) {
-    text += chunk
-    if (text.length > COOKIE_BYTES_MAX)
-      throw new Error('standard input is too long for a cookie: give only the session cookie')
+  const bytes = await readSecretBytes(process.stdin)
+  if (bytes.length > INPUT_BYTES_MAX)
+    throw new Error('standard input is too long for a cookie: give only the session cookie')
+  return linesOf(bytes, 'standard input').join('\n')
+}
+
+/** Reads one line of a terminal. Other input is read until it ends, is too long, or has the secret. */
+export async function readSecretBytes(
+  input: Readable & { readonly isTTY?: boolean },
+  hasSecret: (bytes: Buffer) => boolean = () => false,
+): Promise<Buffer> {
+  let bytes: Buffer = NO_BYTES
+  try {
+    for await (const [chunk] of on(input.resume(), 'data', { close: ['end', 'pause'] })) {
+      bytes = Buffer.concat([bytes, chunk])
+      if (input.isTTY || bytes.length > INPUT_BYTES_MAX) break
+      if (hasSecret(bytes)) setTimeout(() => input.pause(), LINGER_MS).unref()
+    }
+  } finally {
+    input.pause()
   }
-  // A cookie is ASCII, so UTF-16 adds only zero bytes and a byte order mark, which is invalid UTF-8.
-  return text.replace(/[\0\ufeff\ufffd]/g, '')
+  return bytes
 }

@@ -4,12 +4,12 @@ import { type Command, Option } from 'commander'
 import { hashPassword, SALT_BYTES } from '../../src/auth/passwords.ts'
 import type { UserRole } from '../../src/auth/permissions.ts'
 import { ROLES } from '../../src/auth/permissions.ts'
-import { isBlankOrComment } from '../../src/options/text-file.ts'
+import { isBlankOrComment, linesOf } from '../../src/options/text-file.ts'
 import { bytesOf, textOf } from '../../src/protocol/latin1.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { findHeader, HEADER, parseAccount, parseAuthFile } from '../lib/credentials/auth-file.ts'
 import { changeSecretFile, printWarning } from '../lib/credentials/secret-file.ts'
-import { openHiddenInput } from '../lib/hidden-input.ts'
+import { openHiddenInput, readSecretBytes } from '../lib/hidden-input.ts'
 import { io } from '../lib/io.ts'
 
 export function register(program: Command): void {
@@ -107,17 +107,24 @@ function saltedHashOf(password: string): Promise<string> {
 
 /** Reads the first line of standard input. On a terminal it prompts twice, without echo. */
 async function readPassword(name: string): Promise<string> {
+  if (!process.stdin.isTTY) {
+    const bytes = await readSecretBytes(process.stdin, (read) => read.includes('\n'))
+    return validPassword(linesOf(bytes, 'standard input', { marksInvalid: true })[0] ?? '')
+  }
   const input = openHiddenInput()
   try {
-    const password = (await input.ask(`password for ${name}: `)) ?? ''
-    if (password === '') throw new Error('no password was given: nothing was changed')
-    if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX || /[\0\ufffd]/.test(password)) {
-      throw new Error(`a password is text in UTF-8 of up to ${PASSWORD_BYTES_MAX} bytes`)
-    }
-    if (!process.stdin.isTTY || password === (await input.ask('retype the password: ')))
-      return password
+    const password = validPassword((await input.ask(`password for ${name}: `)) ?? '')
+    if (password === (await input.ask('retype the password: '))) return password
     throw new Error('the passwords do not match: nothing was changed')
   } finally {
     input.close()
   }
+}
+
+function validPassword(password: string): string {
+  if (password === '') throw new Error('no password was given: nothing was changed')
+  if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX || /[\0\ufffd]/.test(password)) {
+    throw new Error(`a password is text in UTF-8 of up to ${PASSWORD_BYTES_MAX} bytes`)
+  }
+  return password
 }

@@ -35,7 +35,8 @@ export function parseConfigFile(
   path: string,
   warn?: WarnOfLine,
 ): Partial<ServeFlags> {
-  const lines = linesOf(withoutInvalidUtf8(bytes), path)
+  // Old files have comments in Latin-1.
+  const lines = linesOf(bytes, path, { marksInvalid: true })
   // A file without any option has another format, and none of its settings would apply.
   const isTolerant = warn !== undefined && lines.some((line) => /^\s*-/.test(line))
   let where = ''
@@ -83,12 +84,6 @@ function hashesToKeep(line: string): number {
     if (isValid(line, count)) return count
   }
   return 0
-}
-
-/** Old files have comments in Latin-1. Invalid bytes become U+FFFD, which no value may contain. */
-function withoutInvalidUtf8(bytes: Buffer): Buffer {
-  const isUtf16 = bytes.includes(0)
-  return isUtf16 ? bytes : Buffer.from(bytes.toString())
 }
 
 function parseLine(command: Command, [first, ...rest]: readonly string[], warn?: WarnOfLine): void {

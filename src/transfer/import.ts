@@ -11,7 +11,7 @@
 
 import { crc32 } from 'node:zlib'
 import { explain } from '../admin/explain.ts'
-import type { Disk, DiskFile, Io } from '../io/io.ts'
+import type { Disk, Io } from '../io/io.ts'
 import { decodeUtf8 } from '../protocol/latin1.ts'
 import { withoutIds } from '../protocol/programs/hidden-ids.ts'
 import { type Checkpoint, CheckpointFile } from './checkpoint.ts'
@@ -27,9 +27,7 @@ import {
 } from './line-reader.ts'
 import { overwrite, type TransferClient } from './overwrite.ts'
 import { IN_FLIGHT_MAX, Sender } from './sender.ts'
-import { asUtf8 } from './utf16-file.ts'
-
-type ReadFile = Pick<DiskFile, 'read' | 'size' | 'close'>
+import { type ReadFile, Utf8File } from './utf8-file.ts'
 
 const CHECKPOINT_MS = 250
 
@@ -72,11 +70,10 @@ export async function importFile(task: ImportTask): Promise<Imported> {
       return opened.read(offset, length).catch(cantRead)
     },
     size: () => opened.size(),
-    close: () => opened.close(),
   }
   try {
+    const file = new Utf8File(readable, path)
     // This fails before anything is written if the path is a directory.
-    const file = await asUtf8(readable)
     const layout = await jsonLayoutOf(file)
     const hasObjects = layout !== 'lines'
     const checkpointFile = new CheckpointFile(task.checkpointDisk ?? io.disk, path)

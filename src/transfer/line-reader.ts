@@ -11,7 +11,6 @@ type ReadFile = Pick<DiskFile, 'read'>
 const CHUNK_BYTES = 256 * 1024
 /** The longest value with every byte escaped as \u0001, plus space for the other fields. */
 export const IMPORT_LINE_BYTES_MAX = 6 * ITEM_SIZE_BOUNDS.max + 64 * 1024
-const BOM = Buffer.from('\ufeff')
 
 const [LF, QUOTE, BACKSLASH, COMMA] = [10, 34, 92, 44]
 const [ARRAY, ARRAY_END, OBJECT, OBJECT_END] = [91, 93, 123, 125]
@@ -51,15 +50,11 @@ export type JsonLayout = 'lines' | 'objects' | 'array'
 /** Detects the layout from the first non-blank line. */
 export async function jsonLayoutOf(file: ReadFile): Promise<JsonLayout> {
   const start = await file.read(0, CHUNK_BYTES)
-  let at = bomLength(start)
+  let at = 0
   while (WHITESPACE.includes(start[at])) at++
   if (start[at] === ARRAY) return 'array'
   const firstLine = start.toString('latin1', at, Math.max(at, start.indexOf(LF, at))).trimEnd()
   return firstLine.startsWith('{') && !firstLine.endsWith('}') ? 'objects' : 'lines'
-}
-
-function bomLength(start: Buffer): number {
-  return start.subarray(0, BOM.length).equals(BOM) ? BOM.length : 0
 }
 
 function tooLong(number: number): LineError {
@@ -139,7 +134,7 @@ export async function* readObjects(
     const chunk = await file.read(readTo, CHUNK_BYTES)
     if (chunk.length === 0) break
     let start = 0
-    for (let k = readTo === 0 ? bomLength(chunk) : 0; k < chunk.length; k++) {
+    for (let k = 0; k < chunk.length; k++) {
       const byte = chunk[k]
       if (byte === LF) lines++
       if (isInString) {

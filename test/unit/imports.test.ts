@@ -42,7 +42,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:util',
     'fs-native-extensions',
   ],
-  'src/options': ['src/protocol', 'src/io', 'commander'],
+  'src/options': ['src/protocol', 'src/io', '@exodus/bytes/encoding-lite.js', 'commander'],
   'src/auth': ['src/options/text-file.ts', 'src/protocol', 'src/io', 'node:crypto'],
   'src/lb': ['src/options', 'src/auth', 'src/protocol', 'src/io'],
   'src/server': ['src/options', 'src/auth', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
@@ -67,6 +67,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/page/words.ts',
   ],
   'src/transfer': [
+    'src/options/text-file.ts',
     'src/admin',
     'src/client',
     'src/server/keystore',
@@ -75,7 +76,6 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/io',
     'node:crypto',
     'node:path',
-    'node:string_decoder',
     'node:zlib',
   ],
   'src/procedures': [
@@ -117,6 +117,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'src/protocol',
     'src/io',
     'node:child_process',
+    'node:events',
     'node:fs',
     'node:module',
     'node:os',

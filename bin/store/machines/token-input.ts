@@ -1,8 +1,6 @@
 /** Reads the token of `raftcached join` from standard input. */
-
-import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
-import { isBlankOrComment } from '../../../src/options/text-file.ts'
+import { isBlankOrComment, linesOf } from '../../../src/options/text-file.ts'
 import type { Token } from '../../../src/protocol/cluster/token.ts'
 import {
   isToken,
@@ -10,11 +8,7 @@ import {
   parseToken,
   withTokensUnwrapped,
 } from '../../../src/protocol/cluster/token.ts'
-import { askSecret } from '../../lib/hidden-input.ts'
-
-const INPUT_LENGTH_MAX = 64 * 1024
-/** How long a pipe that stays open is read after its token. */
-const LINGER_MS = 100
+import { askSecret, readSecretBytes } from '../../lib/hidden-input.ts'
 
 export async function readTokenInput(
   input: Readable & { readonly isTTY?: boolean },
@@ -24,23 +18,18 @@ export async function readTokenInput(
     return parseToken(
       (await askSecret('Paste the token that raftcached invite has printed: ')) ?? '',
     )
-  const reader = createInterface({ input })
-  const lines: string[] = []
-  let length = 0
-  for await (const line of reader) {
-    // A token is ASCII, so UTF-16 adds only zero bytes and a byte order mark, which is invalid UTF-8.
-    lines.push(line.replaceAll('\0', '').replaceAll('\ufffd', ''))
-    length += line.length + 1
-    if (length > INPUT_LENGTH_MAX) break
-    if (withTokensUnwrapped(lines).some(isToken))
-      setTimeout(() => reader.close(), LINGER_MS).unref()
-  }
-  reader.close()
-  const texts = withTokensUnwrapped(lines).filter((line) => !isBlankOrComment(line))
+  const bytes = await readSecretBytes(input, (read) => textsIn(read).some(isToken))
+  const texts = textsIn(bytes)
   const token = parseToken(texts.find(isToken) ?? texts.find(looksLikeToken) ?? '')
   if (texts.length > 1) {
     const what = texts.filter(looksLikeToken).length > 1 ? 'a second token' : 'other lines'
     warn(`standard input has ${what}, but only the first token is used: check the input`)
   }
   return token
+}
+
+/** Only the token must be valid text, and a pipe may have paused within a character. */
+function textsIn(bytes: Buffer): string[] {
+  const lines = linesOf(bytes, 'standard input', { marksInvalid: true })
+  return withTokensUnwrapped(lines).filter((line) => !isBlankOrComment(line))
 }

@@ -68,7 +68,7 @@ longDescribe('the packages', () => {
 
   test('the licenses, the manual page and the completion are included', async () => {
     const licenses = readFileSync(join(root, 'THIRD-PARTY-LICENSES'), 'utf8')
-    for (const name of ['Node.js', NODE_LICENSE, 'commander', 'pino'])
+    for (const name of ['Node.js', NODE_LICENSE, '@exodus/bytes', 'commander', 'pino'])
       expect(licenses).toContain(name)
     const page = readFileSync(join(root, 'share/man/man1/raftcached.1'), 'utf8')
     expect(page).toContain('.SS raftcached takeover')

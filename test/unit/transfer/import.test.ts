@@ -270,11 +270,25 @@ test('an array is imported after a version that knew only lines has refused it',
   expect(storedValue('k')).toBe('v')
 })
 
-test('a file that Windows wrote in UTF-16 is imported', async () => {
+test('a file that Windows wrote in UTF-16 is imported, and resumes', async () => {
   const lines = ['ä', '🙂'].map((value, at) => `${JSON.stringify({ key: `k${at}`, value })}\r\n`)
-  writeFileSync(path, `\ufeff${lines.join('')}{"key":"k","value":"\ud800"}\r\n`, 'utf16le')
-  await expect(importIt()).rejects.toThrow('line 3: it is not UTF-8')
+  writeFileSync(path, `\ufeff${lines.join('')}{"key":"k"}\r\n`, 'utf16le')
+  for (const _ of [1, 2])
+    await expect(importIt()).rejects.toThrow('line 3: it needs either value or base64')
+  expect(notes).toEqual(['behind line 0', 'behind line 2'])
   expect([storedValue('k0'), storedValue('k1')]).toEqual(['ä', '🙂'])
+})
+
+test.each([
+  ['half a character', Buffer.from('\ufeff{"key":"k","value":"\ud800"}', 'utf16le')],
+  [
+    'its last byte missing',
+    Buffer.from('\ufeff{"key":"k","value":"v"}\n', 'utf16le').subarray(0, -1),
+  ],
+])('UTF-16 with %s is refused', async (_, bytes) => {
+  writeFileSync(path, bytes)
+  await expect(importIt()).rejects.toThrow(`${path} is not text in UTF-8`)
+  expect(client.items.size).toBe(0)
 })
 
 test('an interrupt waits only briefly if no server answers', async () => {

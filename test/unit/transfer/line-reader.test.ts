@@ -1,6 +1,5 @@
 import * as fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
-import type { DiskFile } from '../../../src/io/io.ts'
 import {
   type FileLine,
   IMPORT_LINE_BYTES_MAX,
@@ -9,17 +8,14 @@ import {
   readLines,
   readObjects,
 } from '../../../src/transfer/line-reader.ts'
-import { asUtf8 } from '../../../src/transfer/utf16-file.ts'
+import { type ReadFile, Utf8File } from '../../../src/transfer/utf8-file.ts'
 
 /** A file that hands out no more than `pieceBytes` at a time. */
-function fileOf(text: string | Buffer, pieceBytes: number): DiskFile {
+function fileOf(text: string | Buffer, pieceBytes: number): ReadFile {
   const bytes = Buffer.from(text as string)
   return {
     read: async (offset, length) => bytes.subarray(offset, offset + Math.min(length, pieceBytes)),
     size: async () => bytes.length,
-    close: async () => {},
-    write: () => Promise.reject(new Error('it is only read')),
-    datasync: () => Promise.reject(new Error('it is only read')),
   }
 }
 
@@ -58,7 +54,7 @@ async function all(lines: AsyncGenerator<FileLine>): Promise<FileLine[]> {
 }
 
 const START = { offset: 0, lines: 0 }
-const readArray = (file: DiskFile, place: ReadPosition) => readObjects(file, place, 'array')
+const readArray = (file: ReadFile, place: ReadPosition) => readObjects(file, place, 'array')
 
 test('a line that arrives in many chunks is concatenated once', async () => {
   const pieces = 2_000
@@ -96,10 +92,10 @@ test('an array is read object by object, from the start of any of them', async (
       fc.integer({ min: 3, max: 10 }),
       async (items, indent, before, pieceBytes) => {
         const text = `${before}${JSON.stringify(items, null, indent)}\n`
-        const file = fileOf(text, pieceBytes)
+        const file = new Utf8File(fileOf(text, pieceBytes), 'items')
         const found = await all(readArray(file, START))
         expect(found.map(({ bytes }) => JSON.parse(String(bytes)))).toEqual(items)
-        expect(String(Buffer.concat(found.map(({ raw }) => raw)))).toBe(text)
+        expect(String(Buffer.concat(found.map(({ raw }) => raw)))).toBe(text.replace('\ufeff', ''))
         for (const [at, { endOffset, endLines }] of found.entries()) {
           const rest = await all(readArray(file, { offset: endOffset, lines: endLines }))
           expect(rest).toEqual(found.slice(at + 1))
@@ -129,14 +125,20 @@ test('an array truncated after a comma is still reported as truncated on resume'
   expect(await all(readArray(fileOf('[]', 100), START))).toEqual([])
 })
 
-test.each(['utf16le', 'utf16be'])('a file in %s is read as UTF-8', async (encoding) => {
-  const text = `${'ä🙂\r\n'.repeat(60_000)}\ud800\n`
-  const bytes = Buffer.from(`\ufeff${text}`, 'utf16le')
-  if (encoding === 'utf16be') bytes.swap16()
-  const file = await asUtf8(fileOf(bytes, bytes.length))
-  const expected = Buffer.concat([Buffer.from(text.slice(0, -2)), Buffer.from('ff0a', 'hex')])
-  for (const offset of [0, 300_001, 7, expected.length - 2, expected.length]) {
-    const found = await file.read(offset, 300_000)
-    expect(found.equals(expected.subarray(offset, offset + 300_000))).toBe(true)
+const TEXT = 'ä🙂\r\n'.repeat(100)
+
+test.each([
+  ['UTF-8', Buffer.from(TEXT)],
+  ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${TEXT}`)],
+  ['UTF-16', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
+  ['big-endian UTF-16', Buffer.from(`\ufeff${TEXT}`, 'utf16le').swap16()],
+])('a file in %s is read as UTF-8, from any offset', async (_, bytes) => {
+  const expected = Buffer.from(TEXT)
+  for (const pieceBytes of [1, 7, bytes.length]) {
+    const file = new Utf8File(fileOf(bytes, pieceBytes), 'items')
+    for (const offset of [0, 301, 7, expected.length - 2, expected.length]) {
+      const lines = await all(readLines(file, { offset, lines: 0 }))
+      expect(Buffer.concat(lines.map(({ raw }) => raw))).toEqual(expected.subarray(offset))
+    }
   }
 })

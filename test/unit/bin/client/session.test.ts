@@ -332,6 +332,13 @@ describe('a script', () => {
     expect(await script(lines)).toEqual({ status: 0, stdout: 'STORED\na grüße\n', stderr: '' })
   })
 
+  test('invalid UTF-16 ends the script', async () => {
+    expect(await script(Buffer.from('\ufeffset a \ud800\nset b v\n', 'utf16le'))).toMatchObject({
+      status: EXIT.usage,
+      stdout: 'error: line 1: standard input is not text in UTF-8: save it in that encoding\n',
+    })
+  })
+
   test('an invisible character is named in a key or a wrong line, and not in a value', async () => {
     const lines = [
       'set b\u00a0 x',

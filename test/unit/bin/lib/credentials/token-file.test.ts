@@ -81,6 +81,12 @@ test.each([
   ])
 })
 
+test('a piped token may follow a comment in Latin-1, but UTF-16 needs its mark', async () => {
+  const read = (bytes: Buffer) => readTokenInput(Readable.from([bytes]), () => {})
+  expect(await read(Buffer.from(`# für web2\n${TEXT}\n`, 'latin1'))).toEqual(TOKEN)
+  await expect(read(Buffer.from(TEXT, 'utf16le'))).rejects.toThrow('is not text in UTF-8')
+})
+
 test("a damaged key does not bring the token's retired key back", async () => {
   await expect(readKeyFile(io.disk, fileWith(`${TEXT}\n${KEY}2 # new\n`))).rejects.toThrow(
     'not a key',
