@@ -5,14 +5,15 @@
 import { refuseDebugger } from './no-debugger.ts'
 
 /** As in the `engines` of package.json. */
-const OLDEST_NODE = 26
+const [OLDEST_MAJOR, OLDEST_MINOR] = [26, 4]
 /** Node.js exits with this status if a program awaits something that can never happen. */
 const EXIT_UNSETTLED = 13
 
 export function launch(load: () => Promise<unknown>): void {
-  if (Number.parseInt(process.versions.node, 10) < OLDEST_NODE) {
+  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
+  if (major < OLDEST_MAJOR || (major === OLDEST_MAJOR && minor < OLDEST_MINOR)) {
     process.stderr.write(
-      `raftcached needs Node.js ${OLDEST_NODE} or later, but ${process.execPath} is ${process.versions.node}: upgrade Node.js, or install raftcached's .deb or tarball, which include it.\n`,
+      `raftcached needs Node.js ${OLDEST_MAJOR}.${OLDEST_MINOR} or later, but ${process.execPath} is ${process.versions.node}: upgrade Node.js, or install raftcached's .deb or tarball, which include it.\n`,
     )
     process.exit(settingsExitStatus())
   }

@@ -138,8 +138,7 @@ function byClass(all: readonly (readonly [string, string])[]): Map<string, Stats
   for (const [name, value] of all) {
     const [, slab, stat] = /^(?:items:)?(\d+):(\w+)$/.exec(name) ?? []
     if (slab === undefined || stat === undefined) continue
-    const stats = classes.get(slab) ?? new Map<string, string>()
-    classes.set(slab, stats.set(stat, value))
+    classes.getOrInsert(slab, new Map()).set(stat, value)
   }
   return classes
 }

@@ -48,8 +48,7 @@ export function sharedPerPrefix<
   const byAudience = new Map<string, (asker: Asker) => Promise<T>>()
   return (asker) => {
     const audience = `${asker.user?.right === 'admin'} ${asker.user?.prefix ?? ''}`
-    const own = byAudience.get(audience) ?? shared(options)
-    byAudience.set(audience, own)
+    const own = byAudience.getOrInsertComputed(audience, () => shared(options))
     return own(asker)
   }
 }

@@ -13,7 +13,7 @@ import { prepareSocketFile } from './socket-file.ts'
 export async function assertFree(addresses: readonly Address[], path?: string): Promise<void> {
   for (const { host, port } of addresses.filter((address) => !isInherited(address))) {
     await bindEachFamily(host, async ({ address }) => {
-      await bindOnly(address, port)
+      new net.BoundSocket({ host: address, port }).close()
       return { close: () => {} }
     })
   }
@@ -34,15 +34,5 @@ export function freePort(host: string): Promise<number> {
       const { port } = server.address() as net.AddressInfo
       server.close(() => resolve(port))
     })
-  })
-}
-
-/** Node.js binds without listening only for an outgoing connection, so the socket dials itself. */
-function bindOnly(address: string, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const socket = net.connect({ host: address, port, localAddress: address, localPort: port })
-    socket.on('connect', () => socket.resetAndDestroy())
-    socket.on('error', (error: NodeJS.ErrnoException) => error.syscall === 'bind' && reject(error))
-    socket.on('close', () => resolve())
   })
 }

@@ -151,16 +151,16 @@ test('lines for the journal are plain text with a priority, unless the stream is
   expect(outputOf(false)).toMatch(/^\{.*\}\nraftcached serve: .*\n$/)
 })
 
-test('a Node.js that is too old gets one sentence', () => {
+test.each(['24.11.0', '26.3.0'])('Node.js %s is too old, and gets one sentence', (version) => {
   writeFileSync(
     at('old.cjs'),
-    "Object.defineProperty(process.versions, 'node', { value: '24.11.0' })",
+    `Object.defineProperty(process.versions, 'node', { value: '${version}' })`,
   )
   for (const name of ['store', 'client', 'raftcached'] as const) {
     const { status, stderr } = spawnSync(process.execPath, ['-r', at('old.cjs'), commandPath(name)])
     expect([status, `${stderr}`]).toEqual([
       1,
-      expect.stringMatching(/^raftcached needs Node.js 26 .*24.11.0.*\n$/),
+      expect.stringMatching(`^raftcached needs Node.js 26.4 .*${version}.*\n$`),
     ])
   }
 })

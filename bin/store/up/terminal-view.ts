@@ -46,8 +46,10 @@ export class TerminalView {
   /** Writes a member's piped standard error to its log file, and reports the important lines. */
   follow(name: string, child: ChildProcess): ChildProcess {
     if (!child.pid || !child.stderr) return child
-    const log = this.#logs.get(name) ?? new LogFile(`${this.#directory}/${name}.log`)
-    this.#logs.set(name, log)
+    const log = this.#logs.getOrInsertComputed(
+      name,
+      () => new LogFile(`${this.#directory}/${name}.log`),
+    )
     const lines = child.stderr.pipe(split2(LINE_LIMIT))
     lines.on('data', (line: string) => {
       log.write(readable(line))

@@ -64,8 +64,7 @@ export function shapesOf<T extends { readonly key: string }>(sample: readonly T[
     const [alphabet, pattern] = outline
     const [, prefix = '', id = ''] = pattern.exec(member.key) ?? []
     const name = `${alphabet} ${alphabet === 'digits' ? '' : id.length} ${prefix}`
-    const group = groups.get(name) ?? { alphabet, prefix, ids: [], members: [] }
-    groups.set(name, group)
+    const group = groups.getOrInsert(name, { alphabet, prefix, ids: [], members: [] })
     group.ids.push(id)
     group.members.push(member)
   }

@@ -27,14 +27,10 @@ function groupsOf<T extends SampledItem>(
   depth: number,
 ): Group<T>[] {
   if (depth === DEPTH_MAX) return [[prefix, items]]
-  const bySegment = new Map<string, T[]>()
-  for (const item of items) {
+  const bySegment = Map.groupBy(items, ({ key }) => {
     SEGMENT.lastIndex = prefix.length
-    const segment = SEGMENT.exec(item.key)?.[0] ?? ''
-    const same = bySegment.get(segment)
-    if (same) same.push(item)
-    else bySegment.set(segment, [item])
-  }
+    return SEGMENT.exec(key)?.[0] ?? ''
+  })
   const isWord = (segment: string) => !/\d/.test(segment)
   const areWordsNames = [...bySegment.keys()].filter(isWord).length <= NAMES_MAX
   const commonCount = COMMON_SHARE * countOf(items)

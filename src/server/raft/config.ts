@@ -74,12 +74,9 @@ export function isQuorum(config: Config, test: (id: ServerId) => boolean): boole
 export function isSingleChange(current: Config, next: Config): boolean {
   const before = new Set(voterIds(current))
   const after = new Set(voterIds(next))
-  const changed =
-    [...before].filter((id) => !after.has(id)).length +
-    [...after].filter((id) => !before.has(id)).length
   const ids = new Set(next.members.map((member) => member.id))
   return (
-    changed <= 1 &&
+    before.symmetricDifference(after).size <= 1 &&
     after.size > 0 &&
     next.floor >= current.floor &&
     configProtocol(next) >= configProtocol(current) &&

@@ -25,16 +25,13 @@ export function groupByUser<Row extends SurveyedPrefix>(rows: readonly Row[]): R
   const namesOfRows = rows.map((row) => (row.known ? [] : generalNamesOf(row)))
   const counts = new Map<string, number>()
   for (const name of namesOfRows.flat()) counts.set(name, (counts.get(name) ?? 0) + 1)
-  const groups = new Map<string, Row[]>()
-  for (const [at, row] of rows.entries()) {
+  const groups = Map.groupBy(rows, (row, at) => {
     const [numbered = '', ...worded] = namesOfRows[at] ?? []
-    const name =
+    return (
       worded.find((each) => (counts.get(each) ?? 0) >= USER_NAMES_MIN) ??
       ((counts.get(numbered) ?? 0) > 1 ? numbered : nameOf(row))
-    const members = groups.get(name)
-    if (members) members.push(row)
-    else groups.set(name, [row])
-  }
+    )
+  })
   return [...groups].map(([name, members]) => ({
     name: members.length > 1 ? name : nameOf(members[0] as Row),
     rows: members,
