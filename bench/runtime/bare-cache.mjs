@@ -1,4 +1,3 @@
-// @ts-check
 /**
  * The baseline for pages: the least that a Node.js server must do for their `get`, `set` and `quit`.
  * It is JavaScript, because stripping types would add to its start time.
@@ -7,7 +6,6 @@
  */
 import net from 'node:net'
 
-/** @type {Map<string, string>} */
 const items = new Map()
 
 net
