@@ -138,7 +138,7 @@ function writeCluster(out: Exposition, replica: Replica): void {
   out.counter('raftcached_leader_changes_total', 'Leaders seen since startup.', leaderCount)
   out.gauge(
     'raftcached_failover_backed_off',
-    'Whether this server waits longer for a silent leader, because a leader has paused in the last minute.',
+    'Whether this server waits longer for a silent leader, because two servers have paused in the last minute.',
     raft.backOffMs > 0,
   )
   out.gauge('raftcached_members', 'Members of this shard.', members.length)
