@@ -53,7 +53,8 @@ export class Siblings {
       if (!isKin || prefix === this.#prefix) continue
       const group = groups.get(prefix)
       if (group) group.count++
-      else if (groups.size < PREFIXES_MAX) groups.set(prefix, { key, count: 1, otherPrefix: prefix })
+      else if (groups.size < PREFIXES_MAX)
+        groups.set(prefix, { key, count: 1, otherPrefix: prefix })
     }
   }
 
