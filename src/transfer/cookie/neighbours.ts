@@ -16,7 +16,7 @@ import { type KnownKey, recognizeKey } from '../../protocol/programs/known-keys.
 import { SESSION_NAME } from '../../protocol/programs/possible-sessions.ts'
 import { ANY_ID } from '../../protocol/programs/session-values.ts'
 import { Siblings } from './siblings.ts'
-import { type DerivedEntry, Tally } from './tally.ts'
+import { type DerivedEntry, type KeyGroup, Tally } from './tally.ts'
 
 /** The narrowest first. */
 const ALPHABETS: readonly Alphabet[] = [
@@ -41,15 +41,6 @@ const VARIABLE =
 const TELLING_CHARACTERS = ['+', ',', '_']
 /** Of the keys with other users' prefixes, so many groups are remembered. */
 const GROUPS_MAX = 10_000
-
-/** Keys with one prefix, length and alphabet. An entry matches all of them or none, so one stands for all. */
-export interface KeyGroup {
-  readonly key: string
-  /** 0 for a key that does not exist, but that a later user may get. */
-  count: number
-  /** Present if the keys do not have the session's own prefix. */
-  readonly otherPrefix?: string
-}
 
 interface NeighbourGroup extends KeyGroup {
   /** Whether the keys have the session's own prefix, rather than that of another user. */

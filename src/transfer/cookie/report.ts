@@ -15,8 +15,9 @@ import { ANY_ID, withCompanions } from '../../protocol/programs/session-values.t
 import { counted } from '../../protocol/words.ts'
 import { EvictionRule, possibleSessionsUnder } from '../../server/keystore/evictable.ts'
 import type { Cookie } from './cookie.ts'
-import { type KeyGroup, keyCountOf } from './neighbours.ts'
+import { keyCountOf } from './neighbours.ts'
 import type { FoundSession } from './search.ts'
+import type { KeyGroup } from './tally.ts'
 
 export const GIVE_A_PREFIX = 'give those sessions a prefix of their own'
 

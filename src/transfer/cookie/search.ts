@@ -7,8 +7,8 @@ import { isKnownCache, isLock, SESSION_NAME } from '../../protocol/programs/poss
 import { recognizeSession } from '../../protocol/programs/session-values.ts'
 import type { Peer } from '../memcached/peer.ts'
 import type { Cookie, IdMatch } from './cookie.ts'
-import { type KeyGroup, Neighbours } from './neighbours.ts'
-import type { DerivedEntry } from './tally.ts'
+import { Neighbours } from './neighbours.ts'
+import type { DerivedEntry, KeyGroup } from './tally.ts'
 
 /** A program can cache many items under a session's ID. So many kinds of such keys are examined. */
 const KINDS_MAX = 8

@@ -3,8 +3,7 @@
  *
  * A name cannot be told from a word such as `page`, except that each user has few keys.
  */
-import type { KeyGroup } from './neighbours.ts'
-import { Tally } from './tally.ts'
+import { type KeyGroup, Tally } from './tally.ts'
 
 const KEYS_PER_USER_MAX = 5
 const PREFIXES_MAX = 10_000

@@ -17,6 +17,15 @@ export interface DerivedEntry {
   readonly mayMissOthers: boolean
 }
 
+/** Keys with one prefix, length and alphabet. An entry matches all of them or none, so one stands for all. */
+export interface KeyGroup {
+  readonly key: string
+  /** 0 for a key that does not exist, but that a later user may get. */
+  count: number
+  /** Present if the keys do not have the session's own prefix. */
+  readonly otherPrefix?: string
+}
+
 export class Tally {
   readonly prefix: string
   readonly form: KeyForm | null
