@@ -39,7 +39,6 @@ import {
 } from '../../src/protocol/cluster/eviction-settings.ts'
 import { describeLostProtection } from '../../src/protocol/cluster/lost-protection.ts'
 import { SETTINGS, type Setting } from '../../src/protocol/cluster/settings.ts'
-import { OLDEST_PEER_PROTOCOL } from '../../src/protocol/cluster/versions.ts'
 import { parseStats, type StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
@@ -154,7 +153,7 @@ function helpOf({ name, help }: Setting): string[] {
 }
 
 function entryOf(setting: Setting): Entry {
-  const { request, stat, isSize, canonical, rule, describe, since, defaultWord } = setting
+  const { request, stat, isSize, canonical, rule, describe, isAlwaysListed, defaultWord } = setting
   const change: Entry['change'] = async (cluster, [text = '', ...more], { timeout, isPatient }) => {
     if (more.length > 0) throw new Error('too many arguments: this setting takes one value')
     const word = canonical(isSize ? String(parseItemSize(text)) : text.toLowerCase())
@@ -163,7 +162,7 @@ function entryOf(setting: Setting): Entry {
     await changeAllShards(cluster, withEndMarker(`${request} ${word}`), timeout, printProgress)
     return word
   }
-  return { stat, change, describe, unset: since > OLDEST_PEER_PROTOCOL ? defaultWord : undefined }
+  return { stat, change, describe, unset: isAlwaysListed ? undefined : defaultWord }
 }
 
 /** @throws Error if nothing listens. A change would otherwise be retried, as during an election. */

@@ -8,7 +8,6 @@ import {
   WRITING_KEPT,
   wordsOfList,
 } from '../protocol/cluster/eviction-settings.ts'
-import { SINCE } from '../protocol/cluster/versions.ts'
 import {
   askAllLeaders,
   askFirstShard,
@@ -40,19 +39,12 @@ export async function changeEviction(
   const awaitVersion = (version: string): Promise<void> =>
     changeAllShards(cluster, withEndMarker(`eviction version ${version}`), timeoutMs, say)
   await awaitVersion('0') // fails unless all shards support eviction
-  const { word, since } = LISTS[name]
+  const { word } = LISTS[name]
   const request = `eviction ${how === 'replace' ? '' : `${how} `}${word} ${wordsOfList(prefixes)}`
   let version = ''
   let replyCount = 0
   const change = (): Promise<string | null> =>
     askFirstShard(cluster, request, (lines) => {
-      if (lines[0]?.includes('expected evict LIST')) {
-        throw new RefusedError(
-          how === 'replace' || since >= SINCE.keyForms
-            ? `the servers are too old for ${word}: upgrade all of them first`
-            : `the servers are too old for --${how}: give the whole list instead`,
-        )
-      }
       // The caller has checked the forms, so only a leader of 0.9.0 can reject them.
       if (lines[0]?.includes('is not the form of a key'))
         throw new RefusedError('the servers are too old for this form: upgrade all of them first')

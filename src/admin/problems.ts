@@ -214,6 +214,12 @@ const DEFINITIONS = {
     summary: '{server} is cut off from its leader',
     advice: 'Check the network between the servers.',
   },
+  /** A server or a load balancer is refused, because it is more than one release behind. */
+  versionTooOld: {
+    ...DEGRADED,
+    summary: 'A process is too old for this version',
+    advice: 'Upgrade every process to the previous release first, or stop all of them and then start this version on each.',
+  },
   linkFailed: {
     ...DEGRADED,
     summary: '{server} reaches another server only by TCP or only by UDP',

@@ -5,6 +5,7 @@
 import { type Address, addressText, type Clock } from '../io/io.ts'
 import type { Logger } from '../io/logger.ts'
 import { DROP_REASONS, type DropReason } from '../protocol/cluster/status.ts'
+import { UPGRADE_ADVICE } from '../protocol/cluster/versions.ts'
 import { RejectedSenders } from './rejected-senders.ts'
 
 const PAUSE_MS = 60_000
@@ -17,6 +18,7 @@ const ADVICE: Readonly<Record<DropReason, string | null>> = {
   repeated: null,
   foreign: null,
   senseless: 'if this continues, stop that member',
+  tooOld: UPGRADE_ADVICE,
 }
 
 export class Dropped {

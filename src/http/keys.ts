@@ -4,14 +4,7 @@ import { whyNotOwn } from '../auth/permissions.ts'
 import type { WatchEvent } from '../client/api.ts'
 import { httpDate, REQUEST_STALLED_MS } from '../io/http.ts'
 import { isLoopback, isOnThisMachine, splitAddress } from '../io/io.ts'
-import { SINCE } from '../protocol/cluster/versions.ts'
-import {
-  fitsCommand,
-  keyCommand,
-  NO_OPTIONS,
-  needsBase64,
-  parseCommand,
-} from '../protocol/commands/commands.ts'
+import { fitsCommand, keyCommand, NO_OPTIONS, needsBase64 } from '../protocol/commands/commands.ts'
 import { refusedSet } from '../protocol/commands/refused-sets.ts'
 import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
@@ -312,28 +305,10 @@ class Keys {
     writeKey(this.#store, call, command, fail, ({ reply: line, item, index }) => {
       const unique = item?.casUnique ?? index
       const isConflict = line === 'EXISTS' || line === 'NOT_FOUND' || line === 'NOT_STORED'
-      const answer =
-        (isConflict && onConflict) || (() => answerApplied(call, line, `"${unique}"`, condition))
       const isJoin = call.request.method === 'POST'
-      if (line !== 'NOT_STORED' || !isJoin) answer()
-      else if (item) call.fail('tooLarge', TOO_LONG)
-      else this.#answerNotJoined(call, command, answer)
-    })
-  }
-
-  /**
-   * The key was missing, which `answer` reports. But before protocol 13, the result is the same for a
-   * value that is too long; the reason is then taken from a later state in which the command fails.
-   */
-  #answerNotJoined(call: HttpCall, command: Buffer, answer: () => void): void {
-    const store = this.#store
-    if (store.speaks(SINCE.joinReasons)) return answer()
-    whenReadable(store, call.parameter, call.client, (items) => {
-      if (typeof items === 'string') return call.fail('notStored', `not stored: ${items}`)
-      const item = items.look(call.parameter)
-      const bytes = item ? item.value.length + parseCommand(command).value.length : 0
-      if (bytes > store.itemSizeMax) call.fail('tooLarge', TOO_LONG)
-      else answer()
+      if (isJoin && line === 'NOT_STORED' && item) call.fail('tooLarge', TOO_LONG)
+      else if (isConflict && onConflict) onConflict()
+      else answerApplied(call, line, `"${unique}"`, condition)
     })
   }
 }

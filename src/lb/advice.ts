@@ -71,7 +71,7 @@ function serversText(reports: readonly Report[]): string {
   return `${reports.length === 1 ? 'server' : 'servers'} ${reports.map(({ id }) => id).join(', ')}`
 }
 
-/** The server and its data directory, which servers of earlier versions do not report. */
+/** The server and its data directory. */
 function directoryOf({ id, cip, cport, directory }: Report): string {
   return `server ${id} at ${addressText({ host: cip, port: cport })}${directory ? `, ${directory}` : ''}`
 }

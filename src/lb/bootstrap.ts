@@ -14,7 +14,6 @@
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor, originOf, recoveryOf } from '../protocol/cluster/cluster-id.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
-import { SINCE } from '../protocol/cluster/versions.ts'
 import type { Registry } from './registry.ts'
 
 /** What a load balancer stores on disk. */
@@ -128,7 +127,6 @@ export class Bootstrap {
     if (this.#record || this.#registry.reports.some(({ cluster }) => cluster !== null)) return null
     const known = this.#registry.live(nowMs)
     if (known.some(({ report }) => report.waits !== undefined)) return null
-    if (this.#options.shard?.() && known.some(({ report }) => !knowsShards(report))) return null
     const live = known.filter(({ mayForm }) => mayForm)
     const isEarly = nowMs - this.#options.nowMs < this.#timing.formAfterMs
     if (live.length < this.serversNeeded || isEarly) return null
@@ -185,9 +183,4 @@ export class Bootstrap {
     this.#record = record
     return [{ kind: 'save', record }]
   }
-}
-
-/** Whether a server and all load balancers in its list support shards. */
-export function knowsShards({ protocol = 0, olderBalancers = [] }: Report): boolean {
-  return protocol >= SINCE.shards && olderBalancers.length === 0
 }

@@ -33,20 +33,23 @@ import { CONNECTIONS_MAX, type DiscoverPolicy } from '../options/defaults.ts'
 import { checkedLine, readCheckedLine } from '../protocol/checked-line.ts'
 import {
   type BalancerHttp,
-  datagramsFor,
   decodeToBalancer,
   digestOf,
   encodeDatagram,
   expandAck,
   type Report,
-  SERVERS_MAX,
   type ToBalancer,
   type ToServer,
 } from '../protocol/cluster/balancer.ts'
-import type { HealthCondition } from '../protocol/cluster/conditions.ts'
+import { inParts } from '../protocol/cluster/parts.ts'
 import { shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
-import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
+import {
+  OLDEST_PEER_PROTOCOL,
+  OLDEST_PEER_RELEASE,
+  PROTOCOL,
+  UPGRADE_ADVICE,
+} from '../protocol/cluster/versions.ts'
 import type { ClusterRecord } from './bootstrap.ts'
 import { type Answer, BalancerClients } from './clients.ts'
 import { type Action, type CoordinatorTiming, DEFAULT_COORDINATOR_TIMING } from './coordinator.ts'
@@ -179,6 +182,8 @@ export class Balancer {
     this.#socket = await this.transport.bindDatagrams(server, (bytes, from) => {
       const decoded = decodeToBalancer(bytes)
       if (!decoded) return this.transport.dropped.add('foreign', from)
+      if (decoded.type !== 'lbAck' && (decoded.server.protocol ?? 0) < OLDEST_PEER_PROTOCOL)
+        return this.#refuseOlder(decoded, from)
       const message =
         decoded.type === 'lbAck'
           ? expandAck(decoded, this.#shards.reportOf(decoded.server.id))
@@ -186,6 +191,15 @@ export class Balancer {
       if (message) void this.#run(this.#shards.receive(this.#nowMs, message, from), message, from)
     })
     this.#arm()
+  }
+
+  /** The answer makes the older server log the advice too. */
+  #refuseOlder(message: ToBalancer, from: Address): void {
+    this.transport.dropped.add('tooOld', from)
+    if (message.type !== 'register') return
+    const refused = `its version is older than ${OLDEST_PEER_RELEASE}: ${UPGRADE_ADVICE}`
+    const answer = { cluster: null, servers: [], place: message.place, refused }
+    this.#send({ type: 'registered', ...answer }, from, message)
   }
 
   get #nowMs(): number {
@@ -229,15 +243,11 @@ export class Balancer {
       return
     }
     this.#announceCopy(message)
-    const { protocol = 0 } = request?.server ?? this.#shards.reportFrom(to) ?? {}
-    const all = message.neighbours?.slice(
-      0,
-      protocol < SINCE.smallDatagrams ? SERVERS_MAX : undefined,
-    )
+    const all = message.neighbours
     const isKnown = all && request?.type === 'register' && request.digest === digestOf(all)
     const neighbours = isKnown ? undefined : all
     const bytes = encodeDatagram({ ...message, neighbours, http: this.http, protocol: PROTOCOL })
-    for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
+    for (const datagram of inParts(bytes)) this.#socket?.send(datagram, to)
   }
 
   async #save(record: ClusterRecord): Promise<void> {
@@ -339,8 +349,7 @@ export class Balancer {
     const { settingWarnings: ofStart = [], isUnit } = this.#options
     const settingWarnings = isUnit ? [...ofStart, ...this.#countWarnings()] : ofStart
     const access = tlsStatusOf(tls, io.clock)
-    const rejected = this.transport.dropped.senders.describe(this.#nowMs)
-    const conditions = rejected.map((text): HealthCondition => ({ code: 'serverNotJoined', text }))
+    const conditions = this.transport.dropped.senders.conditions(this.#nowMs)
     return {
       ...this.#shards.status(this.#nowMs),
       ...(conditions.length > 0 ? { conditions } : {}),

@@ -19,7 +19,7 @@ import { hasRoom, placementOf, type ShardSize } from '../protocol/cluster/placem
 import { clusterOfGroup, groupIdOf, shardOfGroup } from '../protocol/cluster/shard-map.ts'
 import { SHARDS_MAX } from '../protocol/cluster/shard-state.ts'
 import type { ClusterStatus, ShardStatus } from '../protocol/cluster/status.ts'
-import { type ClusterRecord, knowsShards } from './bootstrap.ts'
+import type { ClusterRecord } from './bootstrap.ts'
 import { type Action, Coordinator, type CoordinatorTiming } from './coordinator.ts'
 
 export interface ShardCoordinatorsOptions {
@@ -341,12 +341,6 @@ export class ShardCoordinators {
     return this.#coordinators.flatMap(({ registry }) => registry.get(id) ?? [])[0]?.report
   }
 
-  /** The last report that came from an address. */
-  reportFrom(address: Address): Report | undefined {
-    const servers = this.#coordinators.flatMap(({ registry }) => registry.all)
-    return servers.find(({ from }) => from === address)?.report
-  }
-
   /** The leader of each shard that has one. */
   leaders(nowMs: number): Report[] {
     return this.#coordinators.flatMap((coordinator) => coordinator.leader(nowMs) ?? [])
@@ -377,16 +371,6 @@ export class ShardCoordinators {
   #whyNotFormed(nowMs: number): string | null {
     const reports = this.#coordinators.flatMap((coordinator) => coordinator.registry.reports)
     if (reports.some(({ cluster }) => cluster !== null)) return null
-    const older = reports.filter((report) => !knowsShards(report))
-    if (older.length > 0) {
-      const names = older.flatMap(({ id, olderBalancers = [] }) => {
-        return olderBalancers.length > 0
-          ? olderBalancers.map((name) => `load balancer ${name}`)
-          : [`server ${id}`]
-      })
-      const those = [...new Set(names)].join(', ')
-      return `a cluster of ${this.count} shards needs this version everywhere; upgrade ${those}`
-    }
     const needed = this.count * this.first.bootstrap.serversNeeded
     const there = this.#coordinators.flatMap((each) => each.registry.liveReports(nowMs)).length
     if (there >= needed) return null

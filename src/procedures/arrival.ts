@@ -58,8 +58,6 @@ export interface Admitted {
   /** The leader's cluster ID, which a recovery changes. */
   readonly clusterId: string | null
   readonly given: GivenAddress
-  /** Whether the cluster has a leader that may be too old to turn a copy into a new member. */
-  readonly refusesCopies?: boolean
 }
 
 export async function arriveEmpty(
@@ -82,7 +80,7 @@ export async function arriveEmpty(
   })
   const mayResume = token && data.clusterId === admitted.clusterId && mayServe(data)
   const options = await prepareMembership(host, admitted.token, admitted.given)
-  await enter(run, options, mayResume && !(data.isCopy && admitted.refusesCopies) ? null : data)
+  await enter(run, options, mayResume ? null : data)
 }
 
 export async function arriveFromMemcached(

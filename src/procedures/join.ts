@@ -2,7 +2,6 @@
 import { awaitSettled, describeTolerance, tokenOf } from '../admin/machines.ts'
 import type { ServiceHost } from '../io/service-host.ts'
 import type { Token } from '../protocol/cluster/token.ts'
-import { SINCE } from '../protocol/cluster/versions.ts'
 import { memberAddress } from '../server/discovery/token/peer-address.ts'
 import { mayServe } from '../server/log/directory-marks.ts'
 import type { MemberRequest } from './admission.ts'
@@ -156,8 +155,7 @@ async function testAdmission(
   const members = leader.members.toSorted(
     (a, b) => Number(b.id === leader.server) - Number(a.id === leader.server),
   )
-  const refusesCopies = leader.protocol < SINCE.clones
-  return { token: { ...token, members }, clusterId: leader.cluster, given, refusesCopies }
+  return { token: { ...token, members }, clusterId: leader.cluster, given }
 }
 
 async function settle(

@@ -5,7 +5,7 @@
 
 import type { Report } from '../protocol/cluster/balancer.ts'
 import type { HealthCondition } from '../protocol/cluster/conditions.ts'
-import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
+import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import {
   BalancerLink,
   type HeardBalancer,
@@ -35,12 +35,11 @@ import { whyNoVote } from './members/readiness.ts'
 import { Duplicates } from './peers/duplicates.ts'
 import { HistoryChecks } from './peers/history-checks.ts'
 import { type PeerIdentity, Peers } from './peers/peers.ts'
-import { configProtocol, EMPTY_CONFIG, isQuorum } from './raft/config.ts'
+import { EMPTY_CONFIG, isQuorum } from './raft/config.ts'
 import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { ReplicaOptions } from './replica/open.ts'
 import { Replica } from './replica/replica.ts'
 import { ClientTurns } from './service/client-turns.ts'
-import type { BalancersNow } from './shards/migration/reshard.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import type { KnownShards } from './shards/topology/shard-file.ts'
 
@@ -82,7 +81,7 @@ export class Member {
     this.#tokenLink = token && this.#createTokenLink(token)
     this.tunnels = token && this.#createTunnels()
     this.#peers = this.#createPeers(speaker)
-    if (token && protocol >= SINCE.clones) this.#clones = this.#createCloneChecks(token)
+    if (token) this.#clones = this.#createCloneChecks(token)
     this.#addressWatch = ownAddress && this.#createAddressWatch(ownAddress, speaker)
     this.#presence = this.#createPresence()
     this.#link = this.#createBalancerLink()
@@ -161,8 +160,8 @@ export class Member {
     return this.#addressWatch?.whyMissing ?? null
   }
 
-  get balancersNow(): BalancersNow {
-    return { hasBalancer: this.#link.isAnswered(), olderBalancers: this.#link.olderBalancers }
+  get hasBalancer(): boolean {
+    return this.#link.isAnswered()
   }
 
   report(): Report {
@@ -178,7 +177,7 @@ export class Member {
   /** Whether the other members are likely to serve this server's clients during its next start. */
   get willRelay(): boolean {
     const config = this.replica?.raft.config
-    if (!config || !this.#options.relayServer || configProtocol(config) < SINCE.relay) return false
+    if (!config || !this.#options.relayServer) return false
     return isQuorum(config, (id) => id !== this.id && !this.#peers.isSilent(id))
   }
 
@@ -186,9 +185,7 @@ export class Member {
     const { replica } = this
     if (replica?.isAheadOfDisk) return "this server's disk has not stored the latest writes"
     const config = replica?.raft.config ?? EMPTY_CONFIG
-    // Older members send no datagrams to a learner.
-    const hasLinkChecks = configProtocol(config) >= SINCE.linkChecks
-    return whyNoVote(this.id, config, (id) => hasLinkChecks && this.#peers.isSilent(id))
+    return whyNoVote(this.id, config, (id) => this.#peers.isSilent(id))
   }
 
   get peerLogins(): ReadonlyMap<string, boolean> {
@@ -257,7 +254,7 @@ export class Member {
     const options = this.#options
     const { tunnels } = this
     return new Peers(options, options.peer, speaker, this.#duplicates, {
-      histories: this.#protocol >= SINCE.history ? this.#histories : undefined,
+      histories: this.#histories,
       onHello: (hello) => {
         this.#addressBook.heardAt(hello)
         options.admission.onHello(hello.from, hello.admits)
@@ -267,13 +264,12 @@ export class Member {
         return this.#clones?.receive(text, from) || (this.#tokenLink?.receive(text, from) ?? false)
       },
       onTunnel: tunnels && ((stream, kind) => tunnels.accept(stream, kind)),
-      refusalOf: (message, spoken) => this.#dispatch.refusalOf(message, spoken),
+      refusalOf: (message) => this.#dispatch.refusalOf(message),
       onMessage: (message) => this.#dispatch.receive(message),
       onBalancer: (message, from) => this.#link.receive(message, from),
       onNotice: (notice, from) => this.#presence.receive(notice, from),
       onOutgoingLost: (id) => this.#dispatch.outgoingLost(id),
       onReceiving: (id) => this.#dispatch.receiving(id),
-      onOutgoingNeverOpened: (id, stream) => this.#state.replica?.outgoingNeverOpened(id, stream),
       onIncomingClosed: (id) => this.#dispatch.incomingClosed(id),
       config: () => this.#state.replica?.raft.config ?? null,
       onLinkFailure: (reports) => this.#state.replica?.linksFailed(reports),
@@ -293,7 +289,7 @@ export class Member {
       electionTimeoutMs: this.#timing.electionTimeoutMs,
       duplicates: this.#duplicates,
       clones: this.#clones,
-      send: (notice, to, spoken) => this.#peers.sendNotice(notice, to, spoken),
+      send: (notice, to) => this.#peers.sendNotice(notice, to),
       position: () => {
         if (!this.#state.replica) return null
         const { term, log, config } = this.#state.replica.raft
@@ -321,7 +317,7 @@ export class Member {
       joins,
       directory,
       report: () => this.report(),
-      send: (message, to, spoken) => this.#peers.sendToBalancer(message, to, spoken),
+      send: (message, to) => this.#peers.sendToBalancer(message, to),
       onForm: (cluster, bootstrap) => this.#startup.join(cluster, bootstrap, bootstrap.shard),
       onCluster: (cluster, servers, { shard, neighbours = [] }: KnownNeighbours) => {
         this.#startup.join(cluster, null, shard)
@@ -453,7 +449,7 @@ export class Member {
       serve: (stream, isTrusted) => clients.acceptTunnel(stream, isTrusted),
       sendDatagram: (bytes, to) => this.#peers.sendDatagram(bytes, to),
       facts: () => this.#selfReport.forJoiners(),
-      state: this.#protocol >= SINCE.peerLists ? () => this.#selfReport.forPeers() : undefined,
+      state: () => this.#selfReport.forPeers(),
     })
   }
 

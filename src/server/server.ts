@@ -10,7 +10,6 @@ import { CONNECTIONS_MAX } from '../options/defaults.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { peerAddressOf, type Token } from '../protocol/cluster/token.ts'
-import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
 import type { HeardBalancer } from './discovery/balancer-link.ts'
 import { StrangerWatch } from './discovery/peer-list/stranger-watch.ts'
 import { retryJoinCheck } from './discovery/token/await-admission.ts'
@@ -102,7 +101,7 @@ export class Server {
       whyNoReplica: () => this.#member.whyNoReplica,
     })
     this.gateway = gateway
-    if (options.token && (options.protocol ?? PROTOCOL) >= SINCE.relay) {
+    if (options.token) {
       this.#relayServer = new RelayServer({
         io,
         needsLogin: this.users !== null,
@@ -117,7 +116,7 @@ export class Server {
       onShutdown: options.onShutdown,
       isAnyWriting: () => this.#clients.isAnyWriting,
       clusterId: () => this.group,
-      balancersNow: () => this.#member.balancersNow,
+      hasBalancer: () => this.#member.hasBalancer,
     })
     this.reports = new Reports({
       io,

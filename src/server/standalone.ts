@@ -15,6 +15,7 @@ import {
   coversPrefix,
   keptEntriesOf,
   NO_EVICTION,
+  protocolForLists,
   STILL_EVICTS,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { Changed } from '../protocol/cluster/settings.ts'
@@ -24,13 +25,12 @@ import {
   describeOverridden,
   listsWith,
   optionNeedingEviction,
-  protocolForSettings,
   type StartOptions,
   volatileFlagOf,
   withStartOptions,
 } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
-import { PROTOCOL, SINCE } from '../protocol/cluster/versions.ts'
+import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { counted } from '../protocol/words.ts'
 import { type LoggedCache, removalsOfCache } from './cache/volatile/logged-cache.ts'
 import { type Arrival, checkLocation } from './log/fingerprint.ts'
@@ -203,12 +203,7 @@ export async function lead(
  * Applies the options of a former single server that now has `--peers`, as `invite` would prepare it.
  * Once other servers have joined, only `raftcached config` changes the settings.
  */
-export async function adoptOptions(
-  io: Io,
-  replica: Replica,
-  given: StartOptions,
-  spoken = PROTOCOL,
-): Promise<void> {
+export async function adoptOptions(io: Io, replica: Replica, given: StartOptions): Promise<void> {
   const { raft, admin, machine, clocks } = replica
   const { members, lineage, startOptions: record } = raft.config
   if (!record || members.length > 1) return
@@ -218,11 +213,11 @@ export async function adoptOptions(
   const isNewCluster = lineage === undefined
   // Possible sessions are evictable from now on, so a lease would serve them.
   const hasPossibleSessions = record.persistsSessions || given.persistsSessions
-  const choosesReads = isNewCluster && !hasPossibleSessions && spoken >= SINCE.cacheLeases
+  const choosesReads = isNewCluster && !hasPossibleSessions
   await repeatUntilDone(io, () => {
     const asked = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
     const next = choosesReads ? withDefaultReads(asked) : asked
-    const protocol = Math.max(configProtocol(next), protocolForSettings(next))
+    const protocol = Math.max(configProtocol(next), protocolForLists(next.eviction ?? {}))
     if (!areSameAtStart(next, raft.config)) admin.changeConfig({ ...next, protocol })
     return { isDone: areSameAtStart(next, machine.config), why: 'the settings are not logged' }
   })

@@ -206,11 +206,8 @@ test('a large, full store searches for expired items in bounded steps', async ()
   expect(await store(cluster, server, keys('new', 300), { depth: 300 })).toEqual(['STORED'])
 })
 
-test.each([
-  ['the current protocol', {}],
-  ['protocol 10', { oldRatio: 1, oldProtocol: 10 }],
-])('expired items cause no refusal under %s', async (_, settings) => {
-  const cluster = await start(settings)
+test('expired items cause no refusal', async () => {
+  const cluster = await start()
   const [follower] = followers(cluster)
   expect(await store(cluster, follower, keys('old', CAPACITY + 20), { ttl: 1 })).toContain(FULL)
   await cluster.pass(1_001)
@@ -232,18 +229,18 @@ test('expired items go before live ones, and leave the counts within seconds', a
   }
 })
 
-test('eviction is refused until every member supports it', async () => {
-  const cluster = await start({ oldRatio: 1, oldProtocol: 10 })
+test('a new form is refused until every member supports it', async () => {
+  const cluster = await start({ oldRatio: 1 })
   const [first, second, last] = cluster.servers
   for (const server of [first, second]) {
     server?.upgrade()
     await cluster.pass(3_000)
   }
-  expect(await configure(cluster, 'evict all')).toMatch(/^refused .* older version/)
-  expect(await configure(cluster, 'version 0')).toMatch(/^refused .* older version/)
+  expect(await configure(cluster, 'keep-id {hex:32}')).toMatch(/^done \d+$/)
+  expect(await configure(cluster, 'keep-id {uuid}')).toMatch(/^refused .* older version/)
   last?.upgrade()
   await cluster.pass(3_000)
-  expect(await configure(cluster, 'evict all')).toMatch(/^done \d+$/)
+  expect(await configure(cluster, 'keep-id {uuid}')).toMatch(/^done \d+$/)
 })
 
 test('the settings reach a new shard, and a full cache can be resharded both ways', async () => {

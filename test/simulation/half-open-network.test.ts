@@ -206,20 +206,17 @@ test('the library and the proxy replace forgotten connections', async () => {
   expect(await viaProxy.ask(SET)).toBe('STORED\r\n')
 })
 
-test.each([13, 12])(
-  'servers and the library fail over while DNS is down, at protocol %d',
-  async (oldProtocol) => {
-    const { cluster, leader, followers } = await started(1, 1, { oldRatio: 1, oldProtocol })
-    const library = await clientOf(cluster, 'program')
-    await within(cluster, 1_000, library.set('k', 'x'))
-    await cluster.pass(100)
-    cluster.network.areNamesSilent = () => true
-    leader.retire()
-    await cluster.pass(2_000)
-    expect(followers).toContain(cluster.leader)
-    await expect(within(cluster, 1_000, library.set('k', 'y'))).resolves.toBeUndefined()
-  },
-)
+test('servers and the library fail over while DNS is down', async () => {
+  const { cluster, leader, followers } = await started(1, 1)
+  const library = await clientOf(cluster, 'program')
+  await within(cluster, 1_000, library.set('k', 'x'))
+  await cluster.pass(100)
+  cluster.network.areNamesSilent = () => true
+  leader.retire()
+  await cluster.pass(2_000)
+  expect(followers).toContain(cluster.leader)
+  await expect(within(cluster, 1_000, library.set('k', 'y'))).resolves.toBeUndefined()
+})
 
 test.each(['from', 'to'])(
   'a server gets no vote while datagrams %s it are lost',

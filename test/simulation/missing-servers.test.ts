@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest'
 import { diagnoseSelf } from '../../src/admin/monitor.ts'
 import { ClusterKeys } from '../../src/auth/cluster-keys.ts'
-import { SINCE } from '../../src/protocol/cluster/versions.ts'
 import { Operator } from './harness/checks/diagnosis.ts'
 import { ServerProcess, type Settings } from './harness/clusters/processes.ts'
 import { SETTINGS, SmallCluster } from './harness/clusters/small-cluster.ts'
@@ -116,21 +115,11 @@ test('a server with the wrong cluster key is reported while it runs', async () =
   expect(await problems()).toEqual([])
 })
 
-const PREVIOUS = { oldRatio: 1, oldProtocol: SINCE.lostServers - 1 }
-
-test('the log records no lost server while members speak the previous protocol', async () => {
-  const { cluster, follower } = await start(4, 1, PREVIOUS)
-  follower.kill(FOREVER_MS)
-  await cluster.pass(REMOVED_MS)
-  expect(cluster.leader?.replica?.raft.config.members).toHaveLength(3)
-  expect(cluster.leader?.replica?.raft.config.lost).toBeUndefined()
-})
-
 test.each([1, 2])(
   'a server that is too old for %i shards is reported until upgraded',
   async (shards) => {
     const { cluster, problems, add } = await start(3 * shards, shards)
-    const old = add(PREVIOUS)
+    const old = add({ oldRatio: 1 })
     await cluster.pass(8_000)
     expect(await problems()).toEqual([`serverNotJoined ${old.id}`])
     old.upgrade()

@@ -141,6 +141,7 @@ describe('a follower that is far behind', () => {
     await cluster.ask(set('k', 'old'), leader)
     await cluster.pass(100)
     holdBack(follower)
+    await cluster.ask(set('other', 'unapplied'), leader)
     const failure = `SERVER_ERROR no leader confirmed the read within ${REQUEST_TIMEOUT_MS} ms\r\n`
     const talk = cluster.connect(follower)
     await timed(cluster, talk, `get k\r\n${set('k', 'new')}`, `${failure}STORED\r\n`)

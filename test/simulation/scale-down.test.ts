@@ -1,6 +1,5 @@
 /** Voters that stop gracefully pass their votes to standbys, so the servers that stay keep a majority. */
 import { expect, test } from 'vitest'
-import { SINCE } from '../../src/protocol/cluster/versions.ts'
 import { voterIds } from '../../src/server/raft/config.ts'
 import type { ServerProcess, Settings } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
@@ -88,11 +87,4 @@ test('a voter stops although there is no leader', async () => {
   const { cluster, servers } = await start(6)
   for (const server of servers.slice(0, 3)) server.kill(FOREVER_MS)
   expect(await stop(cluster, servers.slice(3, 4))).toBeLessThan(2_000)
-})
-
-test('servers of the previous protocol do not pass their votes', async () => {
-  const { cluster, servers } = await start(6, { oldRatio: 1, oldProtocol: SINCE.stopping - 1 })
-  const voters = votersOf(cluster)
-  expect(await stop(cluster, servers.slice(1, 2))).toBeLessThan(500)
-  expect(votersOf(cluster)).toEqual(voters)
 })

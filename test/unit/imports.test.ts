@@ -217,7 +217,6 @@ const SERVER_PARTS = [
   'replica',
   'maintenance',
   'write',
-  'compat',
   'cache',
   'read',
   'inspect',

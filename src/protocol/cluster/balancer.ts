@@ -3,14 +3,14 @@
  *
  * Each message is one JSON object, so all property names here are wire format. A server sends from
  * its peer port, and the load balancer replies to the source address. A large message is sent in
- * parts (parts.ts), except to an older version, which needs it in one datagram.
+ * parts (parts.ts).
  *
  *     server            load balancer
  *     register     ->                     every second, and on every role change
  *                  <-   registered        the cluster ID and the known servers
  *                  <-   form              bootstrap the cluster
  *                  <-   lbHeartbeat       sent to the leader
- *     lbHeartbeatResp ->                  or the shorter lbAck, if both are of this version
+ *     lbHeartbeatResp ->                  or, from a leader, the shorter lbAck
  *                  <-   status            sent when the leader is unresponsive
  *     statusResp   ->
  *                  <-   campaign          start an election
@@ -18,7 +18,6 @@
 import { crc32 } from 'node:zlib'
 import { NOTED } from './conditions.ts'
 import { areRanges } from './hash-ranges.ts'
-import { inParts } from './parts.ts'
 import {
   isBoolean,
   isCount,
@@ -35,20 +34,17 @@ import {
   type Shaped,
   shaped,
 } from './shape.ts'
-import { isShardCount, isShardIndex, PLAN, SHARD_POSITION, SHARDS_MAX } from './shard-state.ts'
+import { isShardCount, isShardIndex, PLAN, SHARD_POSITION } from './shard-state.ts'
 import { CLIENT_ACCESS, RAFT_ROLES, SERVER_ADDRESS } from './status.ts'
-import { SINCE } from './versions.ts'
 
 /** The maximum number of servers that a load balancer tracks per shard. */
 export const SERVERS_MAX = 64
-/** The maximum number of neighbours in a message. Older servers reject more than `SERVERS_MAX`. */
+/** The maximum number of neighbours in a message. */
 export const NEIGHBOURS_MAX = 256
 /** The maximum length of a zone name. */
 export const ZONE_LENGTH_MAX = 100
 /** The maximum number of processes tracked per server ID. */
 export const INCARNATIONS_MAX = 8
-/** The maximum number of load balancers listed in a report. */
-export const BALANCERS_MAX = 8
 
 const RESHARDING_PLAN = {
   /** The plan with the highest number wins. */
@@ -82,7 +78,7 @@ const ACK = {
   lastIndex: isCount,
   commitIndex: isCount,
   appliedIndex: isCount,
-  /** Random incarnation ID; distinguishes processes with one server ID. Absent in old versions. */
+  /** Random incarnation ID; distinguishes processes with one server ID. */
   life: optional(isName),
   /** Time since the process started or its machine resumed from suspension. */
   runsMs: optional(isCount),
@@ -108,7 +104,7 @@ const REPORT = {
   hport: optional(isPort),
   /** The failure domain (machine, rack or site); defaults to the host. */
   zone: optional(isText),
-  /** Client security requirements; absent in old versions. */
+  /** Client security requirements. */
   access: optional(shaped(CLIENT_ACCESS)),
   /** The shard that the first load balancer assigned to a server that has not joined yet. */
   joins: optional(isShardIndex),
@@ -120,11 +116,9 @@ const REPORT = {
   ranges: optional(areRanges),
   /** The latest resharding plan known to the server, if any. */
   division: optional(shaped(RESHARDING_PLAN)),
-  /** Its load balancers that do not support shards, as `host:port`. */
-  olderBalancers: optional(listOf(isName, BALANCERS_MAX)),
-  /** The peer protocol version (versions.ts); absent before version 3. */
+  /** The peer protocol version (versions.ts). */
   protocol: optional(isCount),
-  /** Only a leader sends this field and the next four. Older load balancers reject any other value. */
+  /** Only a leader sends this field and the next four. */
   reads: optional(oneOf('quorum', 'lease')),
   /** With `quorum`: the read mode is `cache-lease`. */
   hasCacheLeases: optional(isBoolean),
@@ -133,7 +127,7 @@ const REPORT = {
   members: optional(listOf(shaped(MEMBER_NOTE), SERVERS_MAX)),
   /** The replication factor is 1, so there is no failover. */
   isSingle: optional(isBoolean),
-  /** Omits the fields that are long and rarely change; see `briefOf`. */
+  /** Omits the fields in `DETAILS`. Protocol 18 registers so until a load balancer has answered. */
   isBrief: optional(isBoolean),
 }
 /** What a server reports about itself. */
@@ -147,19 +141,10 @@ const DETAILS = [
   'directory',
   'zone',
   'access',
-  'olderBalancers',
   'reads',
   'hasCacheLeases',
   'was',
 ] as const
-const BRIEF_WAITS_MAX = 60
-
-/** A report that fits in one datagram, even with the longest host names. */
-export function briefOf(report: Report): Report {
-  const brief = { ...report, waits: report.waits?.slice(0, BRIEF_WAITS_MAX), isBrief: true }
-  for (const name of DETAILS) brief[name] = undefined
-  return brief
-}
 
 /** Completes a brief report from the same process's previous one. */
 export function withDetails(report: Report, before: Report): Report {
@@ -245,26 +230,23 @@ const TO_SERVER = {
     others: optional(listOf(isName, INCARNATIONS_MAX)),
     /** Incarnation ID of a process that must exit because it runs on a copy of another's data. */
     copy: optional(isName),
-    /** Why a new server must not join yet. Old versions ignore this and join. */
+    /** Why a new server must not join yet. */
     waits: optional(isText),
     /** The server's current or assigned shard; absent in an unsharded cluster. */
     shard: optional(shaped(SHARD_POSITION)),
-    /**
-     * Live servers of the other shards; absent if they match the `digest` of `register`. An older
-     * load balancer names every server that it tracks.
-     */
-    neighbours: optional(listOf(shaped(NEIGHBOUR), SHARDS_MAX * SERVERS_MAX)),
+    /** Live servers of the other shards; absent if they match the `digest` of `register`. */
+    neighbours: optional(listOf(shaped(NEIGHBOUR), NEIGHBOURS_MAX)),
     /** The load balancer's HTTP address; has no host if it listens on all addresses. */
     http: optional(shaped(BALANCER_HTTP)),
-    /** The load balancer's protocol version (versions.ts); absent before version 10. */
+    /** The load balancer's protocol version (versions.ts). */
     protocol: optional(isCount),
   },
   form: {
-    /** The only server that may bootstrap the group. Absent in old versions. */
-    founder: optional(isName),
+    /** The only server that may bootstrap the group. */
+    founder: isName,
     cluster: isName,
     /** Echoes `place` from `register`. */
-    place: optional(isCount),
+    place: isCount,
     /** The new group's shard; absent in an unsharded cluster. */
     shard: optional(shaped(SHARD_POSITION)),
     /** Bootstrap with a replication factor of 1. */
@@ -278,11 +260,6 @@ export type ToServer = MessageOf<typeof TO_SERVER>
 
 export function encodeDatagram(message: ToBalancer | Ack | ToServer): Buffer {
   return Buffer.from(JSON.stringify(message))
-}
-
-/** @param protocol The receiver's version. */
-export function datagramsFor(protocol: number, message: Buffer): Buffer[] {
-  return protocol >= SINCE.smallDatagrams ? inParts(message) : [message]
 }
 
 export function decodeToBalancer(bytes: Buffer): ToBalancer | Ack | null {

@@ -41,6 +41,7 @@ type ProcessCode =
   | 'foreignData'
   | 'historyDiffers'
   | 'serverNotJoined'
+  | 'versionTooOld'
   | 'notReplicated'
   | 'shardRecovering'
   | 'migrationDeclined'

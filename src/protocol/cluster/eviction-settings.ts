@@ -8,7 +8,7 @@ import { printableMessage } from '../printable.ts'
 import { FORM_RULE, KeyForm } from '../programs/key-forms.ts'
 import { shellWord } from '../words.ts'
 import { isCount, isText, optional, type Shaped } from './shape.ts'
-import { SINCE } from './versions.ts'
+import { OLDEST_PEER_PROTOCOL } from './versions.ts'
 
 /**
  * Key prefixes, escaped as in escaped-key.ts. The single word `all` matches every key. The lists of forms
@@ -29,11 +29,11 @@ export const EVICTION_SETTINGS = {
   evict: isPrefixList,
   /** Items with these prefixes are kept, even if they match `evict`. */
   keep: isPrefixList,
-  /** Since version 13: `keep` does not apply to keys with these prefixes. Absent if there are none. */
+  /** `keep` does not apply to keys with these prefixes. Absent if there are none. */
   except: optional(isPrefixList),
-  /** Since version 17: keys of these forms (key-forms.ts) are kept like those of `keep`. Absent likewise. */
+  /** Keys of these forms (key-forms.ts) are kept like those of `keep`. Absent likewise. */
   keepId: optional(isList('keepId')),
-  /** Since version 17: like `except`, for the keys with these suffixes. Absent likewise. */
+  /** Like `except`, for the keys with these suffixes. Absent likewise. */
   exceptSuffix: optional(isList('exceptSuffix')),
 }
 export type EvictionSettings = Shaped<typeof EVICTION_SETTINGS>
@@ -43,15 +43,13 @@ export const PREFIX_LIST_NAMES = ['evict', 'keep', 'except'] as const
 export const LIST_NAMES = [...PREFIX_LIST_NAMES, 'keepId', 'exceptSuffix'] as const
 export type ListName = (typeof LIST_NAMES)[number]
 
-/** Each list's name as a flag and a setting, its name in `stats settings`, and its protocol version. */
-export const LISTS: Readonly<
-  Record<ListName, { readonly word: string; readonly stat: string; readonly since: number }>
-> = {
-  evict: { word: 'evict', stat: 'evict_prefixes', since: SINCE.eviction },
-  keep: { word: 'keep', stat: 'keep_prefixes', since: SINCE.eviction },
-  except: { word: 'except', stat: 'except_prefixes', since: SINCE.keepExceptions },
-  keepId: { word: 'keep-id', stat: 'keep_ids', since: SINCE.keyForms },
-  exceptSuffix: { word: 'except-suffix', stat: 'except_suffixes', since: SINCE.keyForms },
+/** Each list's name as a flag and a setting, and its name in `stats settings`. */
+export const LISTS: Readonly<Record<ListName, { readonly word: string; readonly stat: string }>> = {
+  evict: { word: 'evict', stat: 'evict_prefixes' },
+  keep: { word: 'keep', stat: 'keep_prefixes' },
+  except: { word: 'except', stat: 'except_prefixes' },
+  keepId: { word: 'keep-id', stat: 'keep_ids' },
+  exceptSuffix: { word: 'except-suffix', stat: 'except_suffixes' },
 }
 
 /** @param word As in `LISTS`. */
@@ -181,9 +179,8 @@ export function keptEntriesOf({ keep, keepId = [] }: EvictionLists): PrefixList 
 
 /** The protocol version that members need for these lists. */
 export function protocolForLists(lists: Partial<EvictionLists>): number {
-  const used = LIST_NAMES.filter((name) => lists[name]?.length)
   const forms = formsOf(lists.keepId).map(({ since }) => since)
-  return Math.max(SINCE.eviction, ...used.map((name) => LISTS[name].since), ...forms)
+  return Math.max(OLDEST_PEER_PROTOCOL, ...forms)
 }
 
 export function areSameLists(a: EvictionLists, b: EvictionLists): boolean {
@@ -201,7 +198,7 @@ export function withLists(
   return withoutEmptyLists({ ...current, ...lists, version })
 }
 
-/** Omits the optional lists that are empty, which older versions do not know. */
+/** Omits the optional lists that are empty. */
 function withoutEmptyLists<T extends EvictionLists>(lists: T): T {
   const { except, keepId, exceptSuffix, ...required } = lists
   const used = Object.entries({ except, keepId, exceptSuffix }).filter(([, list]) => list?.length)

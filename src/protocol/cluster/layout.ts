@@ -40,7 +40,7 @@ export function baseOf({ firsts, base }: Layout): number {
 }
 
 /** Whether servers that predate `base`, and ignore it, assign the same ranges. */
-export function isContiguous(layout: Layout): boolean {
+function isContiguous(layout: Layout): boolean {
   return layout.firsts.length === 1 || layout.firsts.length === baseOf(layout)
 }
 

@@ -9,7 +9,6 @@ import { canonicalUint32 } from '../numbers.ts'
 import { type EvictionLists, isEvicting } from './eviction-settings.ts'
 import { isCount, oneOf, optional, type Shaped } from './shape.ts'
 import { READ_MODES, type ReadMode } from './status.ts'
-import { OLDEST_PEER_PROTOCOL, SINCE } from './versions.ts'
 
 export const SETTING_VALUES = {
   /** Maximum value size in bytes. */
@@ -52,10 +51,8 @@ export interface Setting {
   readonly stat: string
   readonly title: string
   readonly field: Field
-  /** The peer protocol version that all members need. */
-  readonly since: number
-  /** The same for the values that were added later. */
-  readonly sinceOf?: Readonly<Record<string, number>>
+  /** Whether `raftcached config` lists it even while it has its default. */
+  readonly isAlwaysListed?: boolean
   /** A value is one word in requests and statistics. */
   readonly defaultWord: string
   /** Whether the word is a number of bytes, which an operator may type with a unit. */
@@ -77,8 +74,7 @@ const READ_MODE_TEXTS: Readonly<Record<string, string>> = {
   quorum: 'a majority of the machines confirms each read',
   'cache-lease':
     'in cache mode with kept keys, each machine answers cached hits by itself; a majority confirms all other reads',
-  // Scripts may expect this output, although followers hold leases too.
-  lease: 'the leader answers alone for as long as nobody else can be elected',
+  lease: 'each machine answers by itself for as long as no other leader can be elected',
 } satisfies Record<ReadMode, string>
 
 export const SETTINGS = [
@@ -88,7 +84,7 @@ export const SETTINGS = [
     stat: 'item_size_max',
     title: 'item size limit',
     field: 'itemSizeMax',
-    since: OLDEST_PEER_PROTOCOL,
+    isAlwaysListed: true,
     defaultWord: String(ITEM_SIZE_MAX),
     isSize: true,
     canonical: (word) => {
@@ -110,8 +106,7 @@ export const SETTINGS = [
     stat: 'read_mode',
     title: 'read mode',
     field: 'reads',
-    since: OLDEST_PEER_PROTOCOL,
-    sinceOf: { 'cache-lease': SINCE.cacheLeases },
+    isAlwaysListed: true,
     defaultWord: 'quorum',
     canonical: (word) => READ_MODES.find((mode) => mode === word) ?? null,
     rule: `the read mode is one of ${READ_MODES.join(', ')}`,
@@ -137,7 +132,6 @@ export const SETTINGS = [
     stat: 'cache_mode',
     title: 'cache mode',
     field: 'cacheMode',
-    since: SINCE.cacheMode,
     defaultWord: 'off',
     canonical: (word) => (word === 'on' || word === 'off' ? word : null),
     rule: 'cache mode is either on or off',
@@ -163,7 +157,6 @@ export const SETTINGS = [
     stat: 'when_full',
     title: 'when-full',
     field: 'whenFull',
-    since: SINCE.whenFull,
     defaultWord: 'refuse',
     canonical: (word) => WHEN_FULL.find((each) => each === word) ?? null,
     rule: 'when-full is either evict or refuse',
@@ -185,7 +178,6 @@ export const SETTINGS = [
     stat: 'growth',
     title: 'growth into a cluster',
     field: 'growth',
-    since: SINCE.growth,
     defaultWord: 'off',
     canonical: (word) => (word === 'on' || word === 'off' ? word : null),
     rule: 'growth is either on or off',
@@ -248,7 +240,7 @@ export function joinedSettings(all: readonly SettingValues[]): SettingValues {
   return withPortableReads(values)
 }
 
-/** Drops a value of `reads` that versions before 18 would reject in the plan of a shard. Shards have no use for those values. */
+/** Drops the values of `reads` for which shards have no use. */
 export function withPortableReads<T extends SettingValues>(values: T): T {
   const { reads, ...rest } = values
   return reads === 'lease' ? values : (rest as T)

@@ -20,7 +20,6 @@ import {
   NO_EVICTION,
   type PrefixList,
   prefixesOf,
-  protocolForLists,
   shellWordsOf,
   unionOf,
   whyNoList,
@@ -30,7 +29,6 @@ import {
 import { describeLostProtection, uncovered } from './lost-protection.ts'
 import type { SettingValues, WhenFull } from './settings.ts'
 import { SETTINGS, type SettingName, settingNamed, withSetting, wordOf } from './settings.ts'
-import { SINCE } from './versions.ts'
 
 /** An absent option leaves its setting as it is. The field names are disk format. */
 export interface StartOptions {
@@ -246,17 +244,6 @@ export function bootstrapSettings(options: StartOptions, unixMs: number): Stored
     unixMs,
   )
   return settings
-}
-
-/** The peer protocol version that members need for these settings; 0 if any will do. */
-export function protocolForSettings(settings: StoredSettings): number {
-  const { eviction, cacheMode, whenFull, reads } = settings
-  return Math.max(
-    reads && reads !== 'lease' ? SINCE.cacheLeases : 0,
-    whenFull ? SINCE.whenFull : 0,
-    cacheMode ? SINCE.cacheMode : 0,
-    eviction ? protocolForLists(eviction) : 0,
-  )
 }
 
 /** Whether the stored lists may have come either from `raftcached config` or from options. */

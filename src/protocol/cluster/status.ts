@@ -27,6 +27,7 @@ import {
   type Shaped,
   shaped,
 } from './shape.ts'
+import { OLDEST_PEER_RELEASE } from './versions.ts'
 
 /** How reads are confirmed: by a quorum each time, by leases, or by leases only for hits of cached keys. */
 export const READ_MODES = ['quorum', 'lease', 'cache-lease'] as const
@@ -58,6 +59,7 @@ export const DROP_REASONS = {
   repeated: 'repeated',
   foreign: 'misaddressed',
   senseless: 'with invalid content',
+  tooOld: `from a version before ${OLDEST_PEER_RELEASE}`,
 } as const
 export type DropReason = keyof typeof DROP_REASONS
 

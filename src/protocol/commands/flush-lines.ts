@@ -1,5 +1,5 @@
 /**
- * Log lines for flushes in cache mode. With shards or before protocol 18, `flush_all` removes nothing by itself.
+ * Log lines for flushes in cache mode. With shards, or in a log before protocol 18, `flush_all` removes nothing by itself.
  *
  *     flush_all <exptime> all\r\n                removes all items, as without cache mode
  *     flush_range <first> <last> <version>\r\n   removes the evictable items at the range's start

@@ -4,8 +4,8 @@
  *
  *     delete <key> compare=0 <reason>
  *
- * It removes the item only if that is evictable, and its reply is the error of the `set`. Versions
- * before protocol 13 ignore the reason, and no CAS unique is 0, so for them it changes nothing.
+ * It removes the item only if that is evictable, and its reply is the error of the `set`. Under a
+ * configuration before protocol 13 it changes nothing, because no CAS unique is 0.
  *
  * For lack of disk space it takes the place of any write that would have outdated a value. With the
  * option `evict_all`, it removes all evictable items.

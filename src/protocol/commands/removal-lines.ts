@@ -13,7 +13,6 @@ import { NO_BYTES, SPACE, ZERO } from '../bytes.ts'
 import { type CasUnique, parseCas } from '../cas-unique.ts'
 import { escapeKey, unescapeKey } from '../escaped-key.ts'
 import { hashOfBytes } from '../key-hash.ts'
-import { keyCommand } from './commands.ts'
 
 /** An item as it was when the leader chose it. `touch` changes its expiry, but not its unique. */
 export interface Victim {
@@ -120,14 +119,6 @@ export function sweepLine(buckets: readonly number[]): Buffer {
 /** @param command A `sweep`. */
 export function bucketsIn(command: Buffer): number[] {
   return operandsOf(command).map(Number)
-}
-
-/**
- * Removes one item if it has expired, in a cluster that is too old for `sweep`: an `add` leaves a
- * live item alone, and otherwise stores one that has already expired.
- */
-export function removeIfExpired(key: string): Buffer {
-  return keyCommand('add', key, [0, -1, 0], Buffer.alloc(0))
 }
 
 function operandsOf(command: Buffer): string[] {

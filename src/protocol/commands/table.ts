@@ -4,7 +4,6 @@
  */
 
 import { CR, SPACE } from '../bytes.ts'
-import { FIRST_PROTOCOL, SINCE } from '../cluster/versions.ts'
 import { canonicalFlags, canonicalSeconds, canonicalUint64 } from '../numbers.ts'
 
 /** The options (see commands.ts), each with the function that normalizes its value, if any. */
@@ -45,17 +44,15 @@ export interface CommandSpec<Counter extends string = string> {
   readonly permission: 'write' | 'admin'
   /** The `stats` counters for every use, and for a success, a NOT_FOUND and an EXISTS. */
   readonly counters: Readonly<Partial<Record<'total' | 'hit' | 'miss' | 'conflict', Counter>>>
-  /** The peer protocol version that all members must speak before it is logged. */
-  readonly since: number
 }
 
-const WRITE = { permission: 'write', since: SINCE.commands } as const
+const WRITE = { permission: 'write' } as const
 const STORE = {
   ...WRITE,
   operands: ['key', 'flags', 'exptime', 'bytes'],
   counters: { total: 'cmd_set' },
 } as const
-const CREATE = { ...STORE, effect: 'creates', since: FIRST_PROTOCOL } as const
+const CREATE = { ...STORE, effect: 'creates' } as const
 const ARITHMETIC = {
   ...WRITE,
   operands: ['key', 'delta'],
@@ -88,7 +85,6 @@ const TABLE = {
     ],
     effect: 'removes',
     counters: { miss: 'delete_misses', hit: 'delete_hits', conflict: 'delete_misses' },
-    since: FIRST_PROTOCOL,
   },
   incr: { ...ARITHMETIC, counters: { miss: 'incr_misses', hit: 'incr_hits' } },
   decr: { ...ARITHMETIC, counters: { miss: 'decr_misses', hit: 'decr_hits' } },
@@ -98,7 +94,6 @@ const TABLE = {
     options: ['unique', 'stale', 'keep', 'pin', 'base64'],
     effect: 'replaces',
     counters: { total: 'cmd_set', miss: 'cas_misses', hit: 'cas_hits', conflict: 'cas_badval' },
-    since: FIRST_PROTOCOL,
   },
   touch: {
     ...WRITE,
@@ -121,7 +116,6 @@ const TABLE = {
     effect: 'removes',
     permission: 'admin',
     counters: { total: 'cmd_flush' },
-    since: SINCE.commands,
   },
 } as const satisfies Record<string, CommandSpec>
 

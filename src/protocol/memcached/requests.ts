@@ -140,10 +140,7 @@ export type Request =
   | { readonly kind: 'pauseWrites'; readonly forMs: number }
   /** The result of a backup (backup-record.ts). */
   | { readonly kind: 'recordBackup'; readonly words: readonly string[] }
-  /**
-   * `backup export` differs only in the audit trail, and `backup kept` omits the cache. Older servers
-   * ignore the second word.
-   */
+  /** `backup export` differs only in the audit trail, and `backup kept` omits the cache. */
   | { readonly kind: 'backup'; readonly isExport: boolean; readonly omitsCache: boolean }
   /** `config get cluster` (discovery.ts). */
   | { readonly kind: 'discovery'; readonly packet?: Packet }

@@ -4,7 +4,7 @@
  *
  * Replicas must agree on which keys are kept, so the meaning of a placeholder never changes.
  */
-import { SINCE } from '../cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL, SINCE } from '../cluster/versions.ts'
 
 const DIGITS = '0123456789'
 const LOWER = 'abcdefghijklmnopqrstuvwxyz'
@@ -89,7 +89,7 @@ export class KeyForm {
   /** The first peer protocol that has this form. */
   get since(): number {
     const isNew = ['digits', 'uuid'].includes(this.alphabet) || this.idLengthMax > this.idLength
-    return isNew ? SINCE.variableForms : SINCE.keyForms
+    return isNew ? SINCE.variableForms : OLDEST_PEER_PROTOCOL
   }
 
   /** A key that has this form, and no narrower form. */

@@ -10,13 +10,11 @@
  * After a failure of the disk, the refusals last until the restart, and disk-return.ts sets the mark.
  */
 import type { Io } from '../../io/io.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import type { FileWatch } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
 import { markStale } from '../log/stale-mark.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 
 export interface StaleCacheOptions {
@@ -88,10 +86,9 @@ export class StaleCache {
     const { machine } = state
     if (files.failure) return
     if (this.#lostAfterIndex !== null) {
-      const mayEvict = machine.items.evictable && configProtocol(raft.config) >= SINCE.fullDisks
       const isLeader = raft.role === 'leader'
       const isSettled = isLeader
-        ? !mayEvict || evictAll()
+        ? !machine.items.evictable || evictAll()
         : machine.appliedIndex > this.#lostAfterIndex
       if (isSettled) this.#lostAfterIndex = null
     }

@@ -13,10 +13,7 @@ import type { BootstrapParams } from '../../protocol/cluster/balancer.ts'
 import {
   type Ack,
   ackOf,
-  BALANCERS_MAX,
-  briefOf,
   digestOf,
-  encodeDatagram,
   INCARNATIONS_MAX,
   type Registration,
   type Report,
@@ -24,8 +21,6 @@ import {
   type ToServer,
 } from '../../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../../protocol/cluster/cluster-id.ts'
-import { CONTENT_BYTES_MAX } from '../../protocol/cluster/parts.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 
 const REGISTER_MS = 1_000
 /** A new server registers more often until it has a cluster, because its clients are waiting. */
@@ -43,8 +38,7 @@ export interface BalancerLinkOptions {
   /** The data directory, for display. */
   readonly directory?: string
   readonly report: () => Report
-  /** @param protocol The load balancer's version; 0 if it is unknown. */
-  readonly send: (message: ToBalancer | Ack, to: Address, protocol: number) => void
+  readonly send: (message: ToBalancer | Ack, to: Address) => void
   /** This server must bootstrap the cluster or a shard. */
   readonly onForm: (cluster: string, how: BootstrapParams) => void
   /** The cluster exists; a server without a cluster joins it. */
@@ -70,12 +64,8 @@ interface Balancer {
   heardMs: number
   hasAnswered: boolean
   isSilent: boolean
-  /** The version in its last response; 0 before version 10, null if it has not responded. */
-  protocol: number | null
   /** The digest of `said.neighbours`. */
   digest?: number | undefined
-  /** Whether the last registration was a brief one. */
-  isBrief?: boolean
   refused: string | undefined
   /** That refusal, if it is because the load balancer has another cluster. */
   foreign?: string | undefined
@@ -116,7 +106,6 @@ export class BalancerLink {
       heardMs,
       hasAnswered: false,
       isSilent: false,
-      protocol: null,
       refused: undefined,
       waits: undefined,
       waitsSinceMs: heardMs,
@@ -136,16 +125,8 @@ export class BalancerLink {
     this.#timer = io.timers.after(isNew ? REGISTER_NEW_MS : REGISTER_MS, () => this.register())
     for (const [rank, balancer] of this.#balancers.entries()) {
       const next = rank > 0 && this.#decides(balancer) ? { isNext: true } : {}
-      const { address, protocol, isSilent, digest } = balancer
-      const message = { type: 'register', server, place: rank, digest, ...next } as const
-      // Only one small datagram reaches every version, over every network.
-      const isUnknown = protocol === null || isSilent
-      balancer.isBrief = isUnknown && encodeDatagram(message).length > CONTENT_BYTES_MAX
-      send(
-        balancer.isBrief ? { ...message, server: briefOf(server) } : message,
-        address,
-        protocol ?? 0,
-      )
+      const { address, digest } = balancer
+      send({ type: 'register', server, place: rank, digest, ...next }, address)
       this.#watch(balancer)
     }
   }
@@ -175,13 +156,6 @@ export class BalancerLink {
     return this.#balancers.some(({ hasAnswered, heardMs }) => hasAnswered && heardMs >= fromMs)
   }
 
-  /** Load balancers whose last response predates the current sharding protocol. */
-  get olderBalancers(): string[] {
-    return this.#balancers
-      .filter(({ protocol }) => (protocol ?? SINCE.shards) < SINCE.shards)
-      .map(nameOf)
-  }
-
   #report(): Report {
     const { io, report, directory } = this.#options
     const nowMs = io.clock.passedMs()
@@ -190,10 +164,8 @@ export class BalancerLink {
     this.#reportedMs = nowMs
     const others = [...new Set(this.#balancers.flatMap((balancer) => balancer.others))]
     const own = report()
-    const older = this.olderBalancers
     return {
       ...own,
-      olderBalancers: older.length > 0 ? older.slice(0, BALANCERS_MAX) : undefined,
       others: others.length > 0 ? others.slice(0, INCARNATIONS_MAX) : undefined,
       runsMs: Math.floor(nowMs - this.#runsSinceMs),
       directory,
@@ -221,16 +193,14 @@ export class BalancerLink {
     switch (message.type) {
       case 'lbHeartbeat':
       case 'status': {
-        const { protocol = 0 } = message
         const report = this.#report()
-        const mayAck = message.type === 'lbHeartbeat' && protocol >= SINCE.smallDatagrams
-        if (mayAck && report.role === 'leader') return send(ackOf(report), from, protocol)
-        return send({ type: `${message.type}Resp`, server: report }, from, protocol)
+        const mayAck = message.type === 'lbHeartbeat' && report.role === 'leader'
+        return send(mayAck ? ackOf(report) : { type: `${message.type}Resp`, server: report }, from)
       }
       case 'campaign':
         return this.#options.onCampaign()
       case 'form':
-        if (message.founder && message.founder !== this.#options.report().id) return
+        if (message.founder !== this.#options.report().id) return
         return this.#form(message)
       case 'registered': {
         const balancer = this.#balancers[message.place]
@@ -251,8 +221,7 @@ export class BalancerLink {
   }
 
   #form({ cluster, place: rank, shard, isSingle }: Extract<ToServer, { type: 'form' }>): void {
-    // Older load balancers do not identify themselves.
-    const balancer = rank === undefined ? undefined : this.#balancers[rank]
+    const balancer = this.#balancers[rank]
     if (balancer) {
       this.#hear(balancer)
       this.#wait(balancer, undefined)
@@ -264,8 +233,6 @@ export class BalancerLink {
 
   #registered(balancer: Balancer, message: Registered): void {
     this.#hear(balancer)
-    balancer.protocol = message.protocol ?? 0
-    if (balancer.isBrief) this.register()
     const { logger } = this.#options
     const { cluster, servers, refused, shard, neighbours = balancer.said?.neighbours } = message
     if (refused !== undefined && refused !== balancer.refused) {

@@ -15,7 +15,6 @@ import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import {
   firstLine,
-  formatFor,
   indexOfUniques,
   itemLine,
   type KeystoreHeader,
@@ -115,7 +114,6 @@ function joinedHeader(headers: readonly KeystoreHeader[]): KeystoreHeader {
   const config = joinedConfig(headers.map((header) => header.config))
   const flushes = headers.map((header) => wallFlushOf(header))
   return {
-    format: formatFor(config),
     clusterId: first.clusterId,
     group: first.group,
     index: Math.max(...headers.map(indexOfUniques)),

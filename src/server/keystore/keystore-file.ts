@@ -11,8 +11,7 @@
  * The count includes both items and sessions (sessions.ts). A key that contains a space or newline,
  * as meta commands allow, is written in base64, and 128 is added to the item's marks.
  *
- * Format 2 has no sessions; format 1 also lacks `flush at` and marks. Both can be read, and written
- * for older servers. Writing fails if format 1 cannot represent the data.
+ * Format 2 has no sessions; format 1 also lacks `flush at` and marks. Both are only read.
  */
 
 import { basename, dirname } from 'node:path'
@@ -22,7 +21,6 @@ import { type ReplacingDisk, replaceFile } from '../../io/replace-file.ts'
 import { Loan } from '../../protocol/buffer-pool.ts'
 import { type CasUnique, parseCas } from '../../protocol/cas-unique.ts'
 import { checkedLine, crcHex, readCheckedLine } from '../../protocol/checked-line.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
   GROUP_COMMANDS_MAX,
   ITEM_SIZE_BOUNDS,
@@ -33,7 +31,6 @@ import {
 import { writeNumber } from '../../protocol/digits.ts'
 import { hashOfBytes } from '../../protocol/key-hash.ts'
 import { anyBuffer } from '../../protocol/mapped-memory.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import { copyBytes, viewOf } from './copier.ts'
 import { type FoundItem, type KeystoreItem, MARKS_MAX } from './item.ts'
@@ -42,6 +39,7 @@ import { ReadAhead } from './read-ahead.ts'
 import type { Flushes } from './state-machine.ts'
 
 const NAME = 'keystore'
+const FORMAT = 3
 /** Added to an item's marks if its key is in base64. */
 const CODED_KEY = 128
 /** The marks value that identifies a session record. */
@@ -70,7 +68,8 @@ import type { HistorySummary } from './history.ts'
 type Format = 1 | 2 | 3
 
 export interface KeystoreHeader {
-  readonly format: Format
+  /** The format of a file that has been read. */
+  readonly format?: Format
   readonly clusterId: string
   readonly group: number
   /** The last log entry that the file covers. */
@@ -104,13 +103,6 @@ export interface ItemsToWrite extends Iterable<FoundItem> {
   readonly count: number
 }
 
-/** The newest format that every member of a cluster with this configuration can read. */
-export function formatFor(config: Config): Format {
-  const protocol = configProtocol(config)
-  if (protocol < SINCE.commands) return 1
-  return protocol < SINCE.sessions ? 2 : 3
-}
-
 /** Called for each session. The file may later prove corrupt. */
 export type OnSession = (id: string, text: string) => void
 
@@ -119,7 +111,6 @@ export type OnItem = (key: string, item: KeystoreItem, header: KeystoreHeader) =
 /**
  * Atomically replaces the keystore file.
  * @returns the file's size in bytes.
- * @throws Error if the format cannot represent the data; the old file is then kept.
  */
 export async function writeKeystore(
   disk: ReplacingDisk,
@@ -141,8 +132,7 @@ export function encodeKeystore(
   sessions: Iterable<readonly [id: string, text: string]>,
   sums?: BlockSums,
 ): Generator<Buffer> {
-  const kept = header.format < 3 ? [] : [...sessions] // they may change while the file is written
-  return encode(header, items, kept, sums)
+  return encode(header, items, [...sessions], sums) // sessions may change while the file is written
 }
 
 function* unlessAborted<T>(chunks: Iterable<T>, signal?: AbortSignal): Generator<T> {
@@ -158,7 +148,6 @@ function* encode(
   sessions: readonly (readonly [id: string, text: string])[],
   sums?: BlockSums,
 ): Generator<Buffer> {
-  const { format } = header
   const first = firstLine(header, items.count + sessions.length)
   sums?.begin(first)
   yield first
@@ -192,10 +181,8 @@ function* encode(
     length = writeNumber(chunk, length, flags)
     length = writeNumber(chunk, length, expiresAtMs)
     if (typeof casUnique === 'number') length = writeNumber(chunk, length, casUnique)
-    else if (format === 1) throw unsupportedInFormat1('a CAS unique past 2^53')
     else length += chunk.write(` ${casUnique}`, length, 'latin1')
-    if (format !== 1) length = writeNumber(chunk, length, isCoded ? marks + CODED_KEY : marks)
-    else if (marks !== 0 || isCoded) throw unsupportedInFormat1('marks')
+    length = writeNumber(chunk, length, isCoded ? marks + CODED_KEY : marks)
     length = writeNumber(chunk, length, valueBytes)
     chunk[length++] = CR
     chunk[length++] = LF
@@ -220,12 +207,9 @@ function* encode(
 
 /** @param count How many items and sessions follow. */
 export function firstLine(header: KeystoreHeader, count: number): Buffer {
-  const { format, clusterId, group, index, term, timeMs, wallMs, flushAtMs, flushes } = header
-  // Earlier versions ignore fields of the configuration that they don't know, such as `wallMs`.
+  const { clusterId, group, index, term, timeMs, wallMs, flushAtMs, flushes } = header
   const config = { ...header.config, wallMs, flushes, cache: header.cache, history: header.history }
-  if (format === 1 && flushAtMs !== 0) throw unsupportedInFormat1('a pending flush')
-  const flush = format === 1 ? [] : [flushAtMs]
-  const fields = [format, clusterId, group, index, term, timeMs, ...flush, count]
+  const fields = [FORMAT, clusterId, group, index, term, timeMs, flushAtMs, count]
   return Buffer.from(checkedLine(`keystore ${fields.join(' ')} ${JSON.stringify(config)}`))
 }
 
@@ -245,7 +229,7 @@ export function parseFirstLine(line: string): { header: KeystoreHeader; count: n
   return { header: { format, clusterId, group, index, term, ...times, history, config }, count }
 }
 
-/** The latin1 line that precedes an item's value in format 2 and later. */
+/** The latin1 line that precedes an item's value. */
 export function itemLine(key: string, item: KeystoreItem): string {
   const { flags, expiresAtMs, casUnique, marks, value } = item
   const [word] = keyWord(key)
@@ -276,10 +260,6 @@ function copyKey(item: FoundItem, chunk: Buffer, start: number): number | null {
     chunk[start + at - keyStart] = byte
   }
   return start + valueStart - keyStart
-}
-
-function unsupportedInFormat1(what: string): Error {
-  return new Error(`format 1 of the keystore file cannot store ${what}`)
 }
 
 /**

@@ -31,10 +31,10 @@ export class PeerDispatch {
     this.#validator = new MessageValidator()
   }
 
-  /** @param protocol The sender's version. @returns null to accept the message. */
-  refusalOf(message: PeerMessage, protocol: number | null): MessageRefusal | null {
+  /** @returns null to accept the message. */
+  refusalOf(message: PeerMessage): MessageRefusal | null {
     const { replica } = this.#state
-    return replica && this.#validator.refusalOf(message, replica.raft, protocol)
+    return replica && this.#validator.refusalOf(message, replica.raft)
   }
 
   receive(message: PeerMessage): void {

@@ -56,7 +56,7 @@ export class Exits {
   asDiffering(error: HistoryError): void {
     const { state, peers } = this.#parts
     if (!state.guard || !state.replica) return this.#options.onFailure(error)
-    // An image from before an upgrade does not stop by itself, but must not stop this server either.
+    // A leader that is older than the recorded protocol is an image from before an upgrade.
     const protocol = peers.protocolOf(error.leaderId) ?? 0
     if (protocol >= configProtocol(state.replica.raft.config)) state.guard.supersede(error.why)
   }

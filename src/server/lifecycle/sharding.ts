@@ -121,7 +121,7 @@ export class Sharding {
         if (message.to !== state.id) return peers.send(message)
         // A new member that still forwards the requests for its shard may become the leader.
         io.timers.soon(() => state.replica === replica && onOwnMessage(message))
-        return 0
+        return true
       },
       flush: () => peers.flush(),
       onAddresses: (views) => {

@@ -93,7 +93,7 @@ export class Startup {
     // A growing server is the only voter, so its clients need not wait for an election timeout.
     else if (state.isSoleVoter) state.replica?.admin.campaign()
     if (peerList && startOptions && state.replica && state.isSoleVoter)
-      await adoptOptions(io, state.replica, startOptions, this.#options.protocol)
+      await adoptOptions(io, state.replica, startOptions)
     if (state.replica) stateLogger.logSettings(state.replica.raft.config)
   }
 

@@ -347,7 +347,7 @@ export const DISK_HEALTH = {
   owedIndex: isCount,
   /** The number of corrupt regions repaired since startup. */
   mendedCount: isCount,
-  /** Since version 13: see `itemLimitOf`. Absent if the disk sets no limit. */
+  /** See `itemLimitOf`. Absent if the disk sets no limit. */
   itemLimitBytes: optional(isCount),
   isOutOfInodes: optional(isBoolean),
 }

@@ -53,7 +53,7 @@ export interface MaintenanceOptions {
   readonly keystore: KeystoreFiles
   readonly snapshots: SnapshotExchange
   readonly timekeeper: Timekeeper
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   readonly wake: () => void
   readonly memoryReturn: MemoryReturn
 }

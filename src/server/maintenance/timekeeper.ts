@@ -3,13 +3,11 @@
  * has an effect, and otherwise reports it to its followers in messages.
  */
 import type { Clock } from '../../io/io.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import type { FileWatch } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { DiskConditions } from '../members/disk-conditions.ts'
 import type { ConditionReport } from '../peers/peer-messages.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
 
@@ -39,10 +37,9 @@ export class Timekeeper {
 
   /** Whether the leader cannot log even the time. */
   get isStopped(): boolean {
-    const { raft, conditions, files, state } = this.#options
+    const { raft, conditions, files } = this.#options
     if (raft.role === 'leader') return conditions.isLogFull || files.loss !== null
-    // Earlier leaders report nothing, and instead delay the reads of followers themselves.
-    return this.#isLeaderStopped || configProtocol(state.machine.config) < SINCE.timeReports
+    return this.#isLeaderStopped
   }
 
   /** Call it in each turn. */
@@ -59,14 +56,12 @@ export class Timekeeper {
       if (isDue) this.#options.emptyCache() // its items would be served after their expiry
       return
     }
-    const needsEntries = configProtocol(raft.config) < SINCE.timeReports
-    if (isDue || needsEntries || ageMs >= IDLE_MS) raft.propose({ kind: 'time' })
+    if (isDue || ageMs >= IDLE_MS) raft.propose({ kind: 'time' })
   }
 
   /** The leader's report. */
   get report(): Pick<ConditionReport, 'time'> {
-    const { term, logTimeMs, config } = this.#options.raft
-    if (configProtocol(config) < SINCE.timeReports) return {}
+    const { term, logTimeMs } = this.#options.raft
     return { time: { term, logTimeMs, isStopped: this.isStopped } }
   }
 

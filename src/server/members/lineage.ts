@@ -4,15 +4,13 @@
  * A server that is restored from an image lacks the changes since the image was taken, and can make its
  * own only after the restore. So of two lineages, the original has the earliest change that the other lacks.
  */
-import { SINCE } from '../../protocol/cluster/versions.ts'
-import { configProtocol, memberOf, voterIds } from '../raft/config.ts'
+import { memberOf, voterIds } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 
 export const LINEAGE_MAX = 16
 
 /** @param logTimeMs Not before the time of any entry in the log. */
 export function withLineage(current: Config, next: Config, logTimeMs: number): Config {
-  if (configProtocol(next) < SINCE.splitRules) return next
   const { lineage = [] } = current
   if (lineage.length > 0 && !isCounted(current, next)) return next
   const timeMs = Math.max(Math.ceil(logTimeMs), (lineage.at(-1) ?? 0) + 1)

@@ -1,7 +1,6 @@
 /** Decides which removals are losses, and keeps the configuration's list (losses.ts) current. */
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { LogEntry } from '../log/record.ts'
-import { configProtocol, memberOf } from '../raft/config.ts'
+import { memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import { type Census, fullSizeOf, withLoss, withoutResolvedLosses } from './losses.ts'
@@ -28,7 +27,6 @@ export class LossTracker {
     const { config } = this.#options.raft
     const census = this.#options.census()
     this.#observe(fullSizeOf(config, census))
-    if (configProtocol(config) < SINCE.lostServers) return decision
     if (decision.change) {
       return { ...decision, change: this.#amendChange(decision.change, decision.dead, census) }
     }

@@ -1,11 +1,8 @@
 /** Records in a configuration when its client addresses last changed. Pure. */
-import { SINCE } from '../../protocol/cluster/versions.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 
 /** @returns `next` with a higher `membersVersion` if it has other client addresses than `current`. */
 export function withMembersVersion(current: Config, next: Config, unixMs: number): Config {
-  if (configProtocol(next) < SINCE.membersVersion) return next
   const { membersVersion: before = 0 } = current
   const isSame = before > 0 && addressesOf(current) === addressesOf(next)
   const membersVersion = isSame ? before : Math.max(before + 1, Math.floor(unixMs / 1000))

@@ -56,6 +56,8 @@ export interface MembersOptions {
 }
 
 export class Members {
+  /** Set by the gossip between shards; see `Situation`. */
+  usedShardsProtocol: number | undefined
   readonly #options: MembersOptions
   readonly #raft: Raft<LogEntry>
   #registered: readonly Registration[] = []
@@ -243,6 +245,7 @@ export class Members {
       leaving: new Set(this.#leaving.keys()),
       forced: this.#forced,
       stopping: new Set(this.stoppingIds),
+      usedShardsProtocol: this.usedShardsProtocol,
       rules,
     })
     const decision = losses.amend(rules.hasToken ? stopped.amend(byRules) : byRules)

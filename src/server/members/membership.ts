@@ -3,7 +3,8 @@
  * one change at a time and asks again later. The first matching rule applies:
  *
  * 1. Once all members and registered servers support a newer protocol version, record it in the
- *    configuration. From then on the log may use that version's features.
+ *    configuration. From then on the log may use that version's features. The oldest version that a
+ *    peer may speak is recorded at once.
  * 2. Update the address of a member that registers from a new address.
  * 3. Remove a member on request, or after a long outage, if the remaining voters have a live quorum
  *    and meet the minimum voter count (`floor`). At the minimum, promote a standby first; without
@@ -26,9 +27,9 @@ import type { Registration } from '../../protocol/cluster/balancer.ts'
 import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { isUnused } from '../../protocol/cluster/shard-map.ts'
 import { MEMBERS_MAX, quorumSize, type ServerAddress } from '../../protocol/cluster/status.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { counted } from '../../protocol/words.ts'
-import { configProtocol, EMPTY_CONFIG, memberOf, voterIds } from '../raft/config.ts'
+import { configProtocol, memberOf, voterIds } from '../raft/config.ts'
 import type { Config, ConfigMember, ServerId } from '../raft/types.ts'
 
 export { MEMBERS_MAX }
@@ -80,6 +81,8 @@ export interface Situation {
   readonly forced?: ReadonlySet<ServerId>
   /** Members that are stopping gracefully. */
   readonly stopping?: ReadonlySet<ServerId>
+  /** The oldest protocol version that a shard with keys records; absent if none is known. */
+  readonly usedShardsProtocol?: number | undefined
   readonly rules: MembershipRules
 }
 
@@ -378,13 +381,11 @@ class Membership {
       return isLive ? (protocol ?? 0) : 0
     })
     const spoken = Math.min(...members, ...this.#nonMembers.map(protocolOf))
-    // A new shard's servers are still arriving from other shards, which may not be upgraded yet.
-    // In cache mode they are, and it gets no keys before it has recorded that.
-    const { shard } = this.#config
-    const isLimited = isUnused(shard) && !shard?.moves?.plan?.settings.cacheMode
-    const protocol = isLimited ? Math.min(spoken, SINCE.placement) : spoken
+    // A new shard's servers are still arriving from the other shards, which may not be upgraded yet.
+    const limit = isUnused(this.#config.shard) ? (this.#situation.usedShardsProtocol ?? 0) : spoken
+    const protocol = Math.max(Math.min(spoken, limit), OLDEST_PEER_PROTOCOL)
     if (protocol <= configProtocol(this.#config)) return null
-    return this.#change({ ...this.#config, protocol }, `every server speaks protocol ${protocol}`)
+    return this.#change({ ...this.#config, protocol }, `the cluster uses peer protocol ${protocol}`)
   }
 
   #nothing(learners: readonly ConfigMember[]): MembershipDecision {
@@ -424,10 +425,7 @@ class Membership {
       ({ id }) => (health(id).protocol ?? wanted) < wanted,
     )
     const nonMembers = this.#nonMembers.filter((server) => protocolOf(server) < wanted)
-    return [
-      ...members.map(({ id }) => id),
-      ...nonMembers.map(({ id, protocol }) => (protocol ? id : `${id} or its load balancer`)),
-    ]
+    return [...members.map(({ id }) => id), ...nonMembers.map(({ id }) => id)]
   }
 
   #change(next: Config, why: string): MembershipDecision {
@@ -481,8 +479,7 @@ class Membership {
   }
 }
 
-/** A server that reports no version uses the first version, as does an empty configuration. */
-function protocolOf({ protocol = configProtocol(EMPTY_CONFIG) }: Registration): number {
+function protocolOf({ protocol = 0 }: Registration): number {
   return protocol
 }
 

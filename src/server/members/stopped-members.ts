@@ -5,9 +5,8 @@
  * with the next start. A token cluster also records its stopped learners in the configuration,
  * because a later leader may have joined or restarted since the announcement.
  */
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { LogEntry } from '../log/record.ts'
-import { configProtocol, memberOf } from '../raft/config.ts'
+import { memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import type { MembershipDecision } from './membership.ts'
@@ -41,8 +40,7 @@ export class StoppedMembers {
   /** On the leader of a token cluster: adds the changes of the record to a membership decision. */
   amend(decision: MembershipDecision): MembershipDecision {
     const { config } = this.#options.raft
-    if (configProtocol(config) < SINCE.stoppedLearners || decision.transferLeadership)
-      return decision
+    if (decision.transferLeadership) return decision
     const change = this.#withRecord(decision.change ?? config)
     if (decision.change) return { ...decision, change }
     if (JSON.stringify(change.stopped) === JSON.stringify(config.stopped)) return decision

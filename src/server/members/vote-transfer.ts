@@ -9,10 +9,9 @@
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { quorumSize } from '../../protocol/cluster/status.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Stopping, StoppingResp } from '../peers/peer-messages.ts'
-import { configProtocol, memberOf } from '../raft/config.ts'
+import { memberOf } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Members } from './members.ts'
 import { FLOOR_MAX } from './membership.ts'
@@ -54,17 +53,14 @@ export class VoteTransfer {
   async run(): Promise<void> {
     const { io, logger, raft, life, hasToken, electionTimeoutMs } = this.#options
     const { config } = raft
-    if (configProtocol(config) < SINCE.stopping) return
     const mayShrink = hasToken && config.members.length > FLOOR_MAX
     const keepsVote = !mayShrink && config.members.every(({ voter }) => voter)
-    const tracksLosses = configProtocol(config) >= SINCE.lostServers
-    const details = tracksLosses ? { life, keepsVote } : {}
     const announce = (): void => {
       for (const { id } of raft.config.members) {
-        this.#send({ type: 'stopping', from: raft.id, to: id, ...details })
+        this.#send({ type: 'stopping', from: raft.id, to: id, life, keepsVote })
       }
     }
-    if (keepsVote && (!tracksLosses || config.members.length <= config.floor)) {
+    if (keepsVote && config.members.length <= config.floor) {
       // The next machine that joins can then take this vote at once.
       if (hasToken) announce()
       return
@@ -110,7 +106,7 @@ export class VoteTransfer {
     if (message.type === 'stoppingResp') return this.#onAnswer?.(message.mayStop)
     const { raft, members, stopped, hasToken } = this.#options
     const { from, life } = message
-    // In a token cluster the leader decides: before protocol 15, only a standby could take a vote.
+    // In a token cluster the leader decides, because a vote may go without a standby.
     const isNotice = hasToken ? !memberOf(raft.config, from) : message.keepsVote
     if (life !== undefined) stopped.add(from, life)
     if (!isNotice) members.markStopping(from)

@@ -5,19 +5,16 @@
  */
 import type { Disk, Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { indexGap } from '../../protocol/index-gap.ts'
 import { BLOCK_SUMS, BlockSums } from '../keystore/block-sums.ts'
 import type { ItemStore } from '../keystore/item-store.ts'
-import {
-  formatFor,
-  indexOfUniques,
-  type KeystoreHeader,
-  writeKeystore,
-} from '../keystore/keystore-file.ts'
+import { indexOfUniques, type KeystoreHeader, writeKeystore } from '../keystore/keystore-file.ts'
 import { saveClock } from '../log/clock-file.ts'
 import { groupDirectory } from '../log/group-directory.ts'
 import { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
+import { configProtocol } from '../raft/config.ts'
 import type { Config, EntryId } from '../raft/types.ts'
 
 export interface GroupBeginning {
@@ -44,12 +41,13 @@ export async function beginGroup(
   items: ItemStore,
 ): Promise<EntryId> {
   const { disk, timers } = io
-  const { clusterId, group, config } = applied
+  const { clusterId, group } = applied
+  const protocol = Math.max(configProtocol(applied.config), OLDEST_PEER_PROTOCOL)
+  const config = { ...applied.config, protocol }
   const at = groupDirectory(directory, group, clusterId)
   await disk.makeDirectory(`${at}/log`)
   await clear(disk, `${at}/log`)
-  const format = formatFor(config)
-  const state = { format, ...applied, ...last }
+  const state = { ...applied, config, ...last }
   const gap = indexGap(indexOfUniques(state), io.clock.wallMs())
   const base: EntryId = { term: last.term, index: last.index + gap }
   const header = { ...state, ...base }

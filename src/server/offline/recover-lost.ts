@@ -7,9 +7,7 @@
 import type { Io } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { nextEpoch } from '../../protocol/cluster/cluster-id.ts'
-import { SETTINGS } from '../../protocol/cluster/settings.ts'
 import { type LostShard, migrationStateOf, shardOfGroup } from '../../protocol/cluster/shard-map.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { GROUP } from '../log/group-directory.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
@@ -36,12 +34,10 @@ export async function recoverLost(
     const clusterId = nextEpoch(lost.group, serverId)
     const position = { index: shardOfGroup(lost.group), count: lost.count }
     const { settings = {} } = lost
-    const inUse = SETTINGS.filter(({ field }) => settings[field] !== undefined)
     const config: Config = {
       ...settings,
       members: [{ ...address, id: serverId, voter: true }],
       floor: lost.isSingle ? 1 : 2,
-      protocol: Math.max(SINCE.shards, ...inUse.map(({ since }) => since)),
       shard: { ...position, moves: { ...migrationStateOf(position), ranges: [], isUnsure: true } },
     }
     const nowMs = Math.floor(io.clock.wallMs())

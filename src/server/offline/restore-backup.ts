@@ -16,13 +16,11 @@ import { withPortableReads } from '../../protocol/cluster/settings.ts'
 import { groupIdOf, rangesOf, shardOfKey } from '../../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { ItemStore } from '../keystore/item-store.ts'
 import { indexOfUniques, type KeystoreHeader, wallTimeOf } from '../keystore/keystore-file.ts'
 import { GROUP } from '../log/group-directory.ts'
 import { RESTORING, saveIdentity } from '../log/identity.ts'
 import { VoteFile } from '../log/vote-file.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Config, ConfigMember } from '../raft/types.ts'
 import { writeShardFile } from '../shards/topology/shard-file.ts'
 import { loadKeystore } from '../snapshots/restore.ts'
@@ -156,13 +154,12 @@ function configFor(
 ): Config {
   const config = { ...settings, members, floor: 2 }
   if (!position) return config
-  const protocol = Math.max(configProtocol(config), SINCE.shards)
-  return { ...withPortableReads(config), protocol, shard: position }
+  return { ...withPortableReads(config), shard: position }
 }
 
 /** The restored backup is the new cluster's last good backup. Its schedule is not carried over. */
 function withLastBackup(config: Config, atMs: number): Config {
-  if (config.shard?.index || configProtocol(config) < SINCE.backupRecord) return config
+  if (config.shard?.index) return config
   return { ...config, backup: { good: { atMs: Math.floor(atMs), everyMs: 0 } } }
 }
 

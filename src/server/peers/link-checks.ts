@@ -29,7 +29,7 @@ export interface LinkChecksOptions {
   readonly members: () => readonly ServerId[]
   /** The current stream to each peer. */
   readonly streams: ReadonlyMap<ServerId, CheckedStream>
-  /** Undefined if the address is not known, or the peer's version may not answer checks. */
+  /** Undefined if the address is not known, or this server has no open log yet. */
   readonly addressToCheck: (id: ServerId) => Address | undefined
   /** Writes the message at once. */
   readonly send: (message: PeerMessage) => void

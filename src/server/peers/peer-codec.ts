@@ -5,8 +5,8 @@
  * frames on a stream. A message is JSON that names its cluster, group, sender and receiver.
  *
  * Frequent messages use a text line instead (peer-lines.ts). In a datagram, the same four names
- * precede the line; on a stream, the hello supplies them. Their JSON form is still decoded, because
- * released versions send it until they receive the peer's hello.
+ * precede the line; on a stream, the hello supplies them. A datagram keeps its JSON form until
+ * the peer's hello has arrived.
  */
 import { NO_BYTES } from '../../protocol/bytes.ts'
 import { encodeFrame, type Frame } from '../../protocol/cluster/frames.ts'

@@ -80,7 +80,7 @@ export function lineOf(message: PeerMessage): string | null {
     }
     case 'heartbeatResp':
     case 'confirmResp':
-      // Newer fields are sent as JSON, where older versions ignore them.
+      // The line has no place for this field, so the message is sent as JSON.
       if (message.busy !== undefined) return null
       return `${message.type} ${message.term} ${message.round}`
     case 'beacon': {

@@ -36,17 +36,6 @@ const LISTED_MEMBERS_MAX = 64
 
 const isKey = (value: unknown): value is string => isText(value) && value.length <= KEY_BYTES_MAX
 
-/** Messages that a peer without sharding support cannot decode. */
-const SINCE_SHARDS = new Set([
-  'reads',
-  'readsResp',
-  'list',
-  'listResp',
-  'pull',
-  'pullResp',
-  'release',
-])
-
 /** Messages allowed on a stream between shards, after the hello. */
 const BETWEEN_SHARDS = new Set([
   'forward',
@@ -65,10 +54,6 @@ export function isBetweenShards({ type }: PeerMessage): boolean {
   return BETWEEN_SHARDS.has(type)
 }
 
-export function needsShards({ type }: PeerMessage): boolean {
-  return SINCE_SHARDS.has(type)
-}
-
 /** Which clients a server admits. `nobody`: it has no users and may not serve without them yet. */
 export const ADMITS = ['users', 'anybody', 'nobody'] as const
 export type Admits = (typeof ADMITS)[number]
@@ -82,7 +67,7 @@ const HISTORY_REPORT = {
   /** The receiver's checksum, if the sender has found that it differs. */
   disputes: optional(isCount),
 }
-/** What a server has applied; see history-checks.ts. Since version 14. */
+/** What a server has applied; see history-checks.ts. */
 export type HistoryReport = Shaped<typeof HISTORY_REPORT>
 const WITH_HISTORY = { history: optional(shaped(HISTORY_REPORT)) }
 
@@ -95,7 +80,6 @@ const HELLO = {
   /** The sender's incarnation ID and stream sequence number; streams may arrive out of order. */
   life: isName,
   stream: isCount,
-  /** Earlier versions neither send nor read it. */
   admits: optional(oneOf(...ADMITS)),
   /** The sender's group ID, added by the codec; it may be that of another shard. */
   cluster: optional(isName),
@@ -286,13 +270,13 @@ export type ShardSummary = Shaped<typeof SHARD_SUMMARY>
 const SHARD_VIEW = {
   ...SHARD_SUMMARY,
   members: listOf(shaped(SHARD_MEMBER), LISTED_MEMBERS_MAX),
-  /** The `membersVersion` of that configuration. Older versions drop this field. */
+  /** The `membersVersion` of that configuration. */
   membersVersion: optional(isCount),
   /** The shard's applied range ownership; null if unknown. */
   state: orNull(shaped(SHARD_STATE)),
-  /** Sequence number of a later, delayed `flush_all`, or 0. Older versions drop this field. */
+  /** Sequence number of a later, delayed `flush_all`, or 0. */
   nextFlush: optional(isCount),
-  /** The version that its applied configuration records. Older versions drop this field. */
+  /** The version that its applied configuration records. */
   protocol: optional(isCount),
 }
 /** A server's view of a shard: its leader, members and hash ranges. */
@@ -321,19 +305,19 @@ const GOSSIP = {
   ...ENVELOPE,
   /** Only without views: the sender's address, in case the receiver's replies go to an old one. */
   address: optional(shaped({ sip: isName, sport: isPort })),
-  /** The sender's version; absent before version 11. */
+  /** The sender's version. Protocol 18 reads it in `shards`. */
   protocol: optional(isCount),
   /** Whether the receiver should reply with its own views. */
   asks: isBoolean,
   views: listOf(shaped(SHARD_VIEW), SHARDS_MAX),
-  /** The sender's memory use; absent before version 11. */
+  /** The sender's memory use. */
   memory: optional(shaped(KEPT_MEMORY)),
   /** The newest committed eviction settings that the sender knows of. */
   eviction: optional(shaped(EVICTION_SETTINGS)),
 }
 /**
  * Views of shards, beginning with the sender's own. `views` travels on a stream. `shards` is a
- * datagram, which is all that older versions understand; without views, it asks for the version.
+ * datagram without views, with which a server introduces itself.
  */
 export type ShardGossip = MessageOf<PeerShapes, 'shards' | 'views'>
 
@@ -365,17 +349,17 @@ export type UsesResp = MessageOf<PeerShapes, 'usesResp'> & {
 
 const LEAVE = {
   ...ENVELOPE,
-  /** The sender's term; older versions omit it. */
-  term: optional(isCount),
+  /** The sender's term. */
+  term: isCount,
 }
 /** From the leader to a server that was removed on request and must now stop. */
 export type Leave = MessageOf<PeerShapes, 'leave'>
 
 const STOPPING = {
   ...ENVELOPE,
-  /** Since version 12: the sender's incarnation ID. */
+  /** The sender's incarnation ID. */
   life: optional(isName),
-  /** Since version 12: there is no standby, so the leader only confirms the message. */
+  /** There is no standby, so the leader only confirms the message. */
   keepsVote: optional(isBoolean),
 }
 /** From a server that is stopping gracefully to all members, repeated until it may stop. */
@@ -427,14 +411,14 @@ export type SnapResp = MessageOf<PeerShapes, 'snapResp'>
 const CONDITION_REPORT = {
   ...ENVELOPE,
   ...DISK_HEALTH,
-  /** The sender's wall clock; from the leader, the voters' median. Absent up to protocol 6. */
+  /** The sender's wall clock; from the leader, the voters' median. */
   wallMs: optional(isCount),
   /**
    * From the leader to a follower that is low on disk space: a quorum stores the log up to this
    * index without that follower. The term is the leader's current term.
    */
   held: optional(shaped(ENTRY_ID)),
-  /** From the leader, since protocol 13: its log time, and whether it is unable to log any entry. */
+  /** From the leader: its log time, and whether it is unable to log any entry. */
   time: optional(shaped({ term: isCount, logTimeMs: isCount, isStopped: isBoolean })),
 }
 /** A follower's disk health, sent every second. The leader also sends it to distribute the time. */
@@ -524,7 +508,7 @@ export const NOTICES = {
   inquiryResp: INQUIRY_RESP,
   superseded: SUPERSEDED,
 }
-/** Messages about the identity and address of processes. Older versions ignore them. */
+/** Messages about the identity and address of processes. */
 export type Notice = MessageOf<typeof NOTICES>
 
 export const DATAGRAMS = {

@@ -29,7 +29,6 @@ import type { Logger } from '../../io/logger.ts'
 import { BRACE, MIB } from '../../protocol/bytes.ts'
 import {
   type Ack,
-  datagramsFor,
   decodeToServer,
   encodeDatagram,
   type ToBalancer,
@@ -41,11 +40,11 @@ import {
   PAYLOAD_BYTES_MAX as FRAME_PAYLOAD_BYTES_MAX,
   FrameDecoder,
 } from '../../protocol/cluster/frames.ts'
+import { inParts } from '../../protocol/cluster/parts.ts'
 import { parseObject } from '../../protocol/cluster/shape.ts'
 import type { DropReason } from '../../protocol/cluster/status.ts'
-import { isSupportedPeer, OLDEST_PEER_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { RecordReader } from '../log/record.ts'
-import { configProtocol, memberOf } from '../raft/config.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 import type { Duplicates } from './duplicates.ts'
 import type { HistoryChecks } from './history-checks.ts'
@@ -59,7 +58,6 @@ import {
   isBetweenShards,
   type LinkCheck,
   type Notice,
-  needsShards,
   type PeerMessage,
 } from './peer-messages.ts'
 import type { MessageRefusal } from './validate.ts'
@@ -85,9 +83,9 @@ const RECEIVING_MS = 100
 const ANY_LIFE = '*'
 
 export interface PeersHandler {
-  readonly histories?: HistoryChecks | undefined
-  /** @param protocol The sender's version. @returns null to accept the message. */
-  refusalOf(message: PeerMessage, protocol: number | null): MessageRefusal | null
+  readonly histories: HistoryChecks
+  /** @returns null to accept the message. */
+  refusalOf(message: PeerMessage): MessageRefusal | null
   /** The message's bytes are valid only during the call. */
   onMessage(message: PeerMessage): void
   onHello?(hello: Hello): void
@@ -102,8 +100,6 @@ export interface PeersHandler {
   onNotice(notice: Notice, from: Address): void
   /** Messages sent to this peer, or its responses, may have been lost. */
   onOutgoingLost(id: ServerId): void
-  /** No message sent on this stream can have reached the peer. */
-  onOutgoingNeverOpened(id: ServerId, stream: number): void
   /** The peer's own stream to this server closed: it may be dead. */
   onIncomingClosed(id: ServerId): void
   /** The configuration of this server's group; null until its log is open. */
@@ -122,7 +118,7 @@ export interface PeerIdentity {
 }
 
 interface Outgoing {
-  /** Unique within this process; identifies the stream on which a message was sent. */
+  /** Unique within this process; tells the peer which stream is the newest. */
   readonly number: number
   readonly stream: Stream
   isOpen: boolean
@@ -199,7 +195,7 @@ export class Peers {
       members: () => handler.config()?.members.map(({ id }) => id) ?? [],
       streams: this.#outgoing,
       addressToCheck: (id) =>
-        this.#speaks(id, SINCE.linkChecks) ? this.#addresses.get(id) : undefined,
+        this.#isQuarantined || !handler.config() ? undefined : this.#addresses.get(id),
       send: (message) => {
         const isCheck = message.type === 'linkCheck' || message.type === 'linkCheckResp'
         this.send(isCheck ? { ...message, history: this.#historyFor(message.to) } : message)
@@ -213,7 +209,7 @@ export class Peers {
   /** @param open Opens the port by `bind`, now or later. */
   async start(open = (): Promise<void> => this.bind(this.#bind)): Promise<void> {
     await open()
-    if (this.#advertised.protocol >= SINCE.linkChecks && !this.#isStopped) this.#links.start()
+    if (!this.#isStopped) this.#links.start()
   }
 
   async bind(local: Address): Promise<void> {
@@ -234,9 +230,10 @@ export class Peers {
     await socket?.close()
   }
 
-  /** The links on which only one transport works. */
+  /** The links on which only one transport works, and the peers that are too old. */
   get conditions(): readonly HealthCondition[] {
-    return this.#links.conditions
+    const rejected = this.#transport.dropped.senders.conditions(this.#io.clock.monotonicMs())
+    return [...this.#links.conditions, ...rejected.filter(({ code }) => code === 'versionTooOld')]
   }
 
   /** This process's incarnation ID. */
@@ -290,21 +287,22 @@ export class Peers {
     return this.#io.clock.monotonicMs() - heardMs > SILENT_MS
   }
 
-  /** @returns the number of the stream used, 0 for a datagram; null if definitely not sent. */
-  send(message: PeerMessage): number | null {
+  /** @returns false if the message was definitely not sent. */
+  send(message: PeerMessage): boolean {
     const { to } = message
     const address = this.#addresses.get(to) ?? this.#introduced.get(to)
-    if (!this.#codec || this.#isStopped || !address) return null
+    if (!this.#codec || this.#isStopped || !address) return false
+    if (!this.#mayReceive(message)) {
+      this.#streamTo(to, address) // the peer answers with its version
+      return false
+    }
     if (isDatagram(message)) {
       this.#socket?.send(this.#codec.encodeDatagram(message, this.#protocols.has(to)), address)
-      return 0
+      return true
     }
-    if (message.type === 'uses' && !this.#speaks(to, SINCE.useExchange)) return null
-    if (message.type === 'processed' && !this.#speaks(to, SINCE.catchUpReports)) return null
     const outgoing = this.#streamTo(to, address)
-    if (needsShards(message) && !this.#speaksShards(to)) return null
-    if (!outgoing) return null
-    if (outgoing.stream.bufferedBytes + outgoing.pendingBytes > STREAM_BYTES_MAX) return null
+    if (!outgoing) return false
+    if (outgoing.stream.bufferedBytes + outgoing.pendingBytes > STREAM_BYTES_MAX) return false
     for (const buffer of this.#codec.encodeFrame(message)) {
       outgoing.pending.push(buffer)
       outgoing.pendingBytes += buffer.length
@@ -313,28 +311,21 @@ export class Peers {
       this.#isFlushDue = true
       this.#io.timers.soon(this.#flushDue)
     }
-    return outgoing.number
+    return true
   }
 
   #historyFor(id: ServerId): HistoryReport | undefined {
-    return this.#neighbours.has(id) ? undefined : this.#handler.histories?.reportFor(id)
+    return this.#neighbours.has(id) ? undefined : this.#handler.histories.reportFor(id)
   }
 
-  /** Before its hello, only a member of another shard is known to support sharding. */
-  #speaksShards(id: ServerId): boolean {
-    const assumed = this.#neighbours.has(id) ? SINCE.shards : OLDEST_PEER_PROTOCOL
-    return Math.min(this.#advertised.protocol, this.#protocols.get(id) ?? assumed) >= SINCE.shards
+  /** A peer that is too old would apply entries by its own rules, so they wait for its hello. */
+  #mayReceive({ type, to }: PeerMessage): boolean {
+    if (!this.#protocols.has(to)) return type !== 'append' && type !== 'snap'
+    return !this.#isTooOld(to)
   }
 
-  /**
-   * Whether this server and the peer both support a version. A peer whose stream has closed may have
-   * been restarted with an earlier version.
-   */
-  #speaks(id: ServerId, protocol: number): boolean {
-    const config = this.#handler.config()
-    if (!config || this.#isQuarantined || this.#advertised.protocol < protocol) return false
-    const assumed = memberOf(config, id) ? configProtocol(config) : OLDEST_PEER_PROTOCOL
-    return (this.#incoming.get(id)?.hello.protocol ?? assumed) >= protocol
+  #isTooOld(id: ServerId): boolean {
+    return (this.#protocols.get(id) ?? OLDEST_PEER_PROTOCOL) < OLDEST_PEER_PROTOCOL
   }
 
   /** Opens a stream to a peer unless there is one. The peer answers with a hello of its own. */
@@ -343,7 +334,7 @@ export class Peers {
     if (address && !this.#isStopped) this.#streamTo(id, address)
   }
 
-  /** Whether each connected peer requires a login of its clients. Old versions do not report that. */
+  /** Whether each connected peer requires a login of its clients. */
   get logins(): ReadonlyMap<ServerId, boolean> {
     const known = [...this.#incoming].filter(([, { hello }]) => hello.admits !== undefined)
     return new Map(known.map(([id, { hello }]) => [id, hello.admits === 'users']))
@@ -374,11 +365,10 @@ export class Peers {
     return true
   }
 
-  /** @param protocol The receiver's version. Only `inquiryResp` can be large enough to need it. */
-  sendNotice(notice: Notice, to: Address, protocol = 0): void {
+  sendNotice(notice: Notice, to: Address): void {
     if (!this.#codec || this.#isStopped) return
     const bytes = this.#codec.encodeDatagram(notice)
-    for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
+    for (const datagram of inParts(bytes)) this.#socket?.send(datagram, to)
   }
 
   /** A new process at `address` now owns this server ID: closes the previous process's streams. */
@@ -405,9 +395,9 @@ export class Peers {
     if (!this.#isStopped) this.#socket?.send(bytes, to)
   }
 
-  sendToBalancer(message: ToBalancer | Ack, to: Address, protocol = 0): void {
+  sendToBalancer(message: ToBalancer | Ack, to: Address): void {
     const bytes = encodeDatagram(message)
-    for (const datagram of datagramsFor(protocol, bytes)) this.#socket?.send(datagram, to)
+    for (const datagram of inParts(bytes)) this.#socket?.send(datagram, to)
   }
 
   /** Sends nothing more. The ports stay bound until `stop`. */
@@ -460,7 +450,6 @@ export class Peers {
         this.#replaced.delete(stream)
         if (this.#outgoing.get(id) === outgoing) this.#outgoing.delete(id)
         if (this.#isStopped) return
-        if (!outgoing.isOpen) this.#handler.onOutgoingNeverOpened(id, outgoing.number)
         this.#handler.onOutgoingLost(id)
       },
     })
@@ -518,8 +507,8 @@ export class Peers {
       if (this.#isQuarantined || !this.#isFromCurrent(message, text, from)) return
       const { histories } = this.#handler
       if (message.type === 'linkCheck' || message.type === 'linkCheckResp')
-        histories?.receive(message.from, message.history)
-      else if (histories?.differs(message.from)) return
+        histories.receive(message.from, message.history)
+      else if (histories.differs(message.from)) return
       if (this.#refusalOf(message, from)) return
       // A server that lost its data knows no addresses. The source address lets it respond.
       if (!this.#introduced.has(message.from)) this.#introduce(message.from, from)
@@ -530,7 +519,9 @@ export class Peers {
     }
     if (!message && this.#handler.onOther?.(text, from)) return
     const fromBalancer = message ? null : decodeToServer(parseObject(text))
-    if (fromBalancer) this.#handler.onBalancer(fromBalancer, from)
+    if (fromBalancer && isFromOlderBalancer(fromBalancer))
+      this.#transport.dropped.add('tooOld', from)
+    else if (fromBalancer) this.#handler.onBalancer(fromBalancer, from)
     else if (this.#codec) this.#transport.dropped.add('foreign', from) // not counted during startup
   }
 
@@ -542,11 +533,9 @@ export class Peers {
 
   /** Validates a message, and counts it as dropped if it is refused. */
   #refusalOf(message: PeerMessage, from: Address): MessageRefusal | null {
-    const protocol = this.protocolOf(message.from)
-    const refusal =
-      protocol === null || isSupportedPeer(protocol)
-        ? this.#handler.refusalOf(message, protocol)
-        : unsupported(message.from, protocol)
+    const refusal: MessageRefusal | null = this.#isTooOld(message.from)
+      ? { reason: 'tooOld' }
+      : this.#handler.refusalOf(message)
     if (refusal) this.#transport.dropped.add(refusal.reason, from, refusal.why)
     return refusal
   }
@@ -607,8 +596,6 @@ export class Peers {
     let route: StreamEnds | null = null
     /** Whether the peer is in another shard. */
     let isNeighbour = false
-    /** Whether it supports migration. If not, it would flush each shard itself, and thus twice. */
-    let knowsShards = false
     let receivedBytes = 0
     /** Set if the stream carries no frames. */
     let tunnel: StreamHandler | null = null
@@ -644,7 +631,7 @@ export class Peers {
         if (!frame) return null
         const message = this.#codec?.decodeFrame(frame, route)
         const isExpected = message && (route === null) === (message.type === 'hello')
-        const mayCome = !isNeighbour || (knowsShards && message && isBetweenShards(message))
+        const mayCome = !isNeighbour || (message && isBetweenShards(message))
         const isOwn = route === null || message?.from === route.from
         if (isExpected && mayCome && isOwn && this.#isForMe(message)) return message
       } catch {
@@ -676,10 +663,9 @@ export class Peers {
               return
             route = { from: message.from, to: message.to }
             isNeighbour = this.#codec?.isNeighbour(message.cluster) ?? false
-            knowsShards = message.protocol >= SINCE.shards
             decoder.headerBytesMax = FRAME_HEADER_BYTES_MAX
             decoder.payloadBytesMax = FRAME_PAYLOAD_BYTES_MAX
-          } else if (message.type !== 'probe' && !this.#handler.histories?.differs(message.from)) {
+          } else if (message.type !== 'probe' && !this.#handler.histories.differs(message.from)) {
             const refusal = this.#refusalOf(message, stream.remote)
             if (refusal?.reason === 'senseless') return stream.destroy()
             if (!refusal) this.#handler.onMessage(message)
@@ -706,7 +692,7 @@ export class Peers {
   /**
    * Handles a peer's hello.
    * @returns false if the stream was closed, because the peer has opened a newer one, has been
-   * superseded, or speaks an unsupported version.
+   * superseded, or is too old.
    */
   #acceptHello(incoming: Incoming): boolean {
     const { hello, stream } = incoming
@@ -721,12 +707,12 @@ export class Peers {
     }
     this.#introduce(from, { host: sip, port: sport })
     this.#protocols.set(from, protocol)
-    if (!isSupportedPeer(protocol)) {
-      this.#refusalOf(hello, stream.remote)
+    if (this.#isTooOld(from)) {
+      this.#transport.dropped.add('tooOld', { host: sip, port: sport })
       stream.destroy()
       return false
     }
-    this.#handler.histories?.receive(from, hello.history)
+    this.#handler.histories.receive(from, hello.history)
     const before = this.#incoming.get(from)
     this.#incoming.set(from, incoming)
     before?.stream.destroy()
@@ -741,9 +727,9 @@ export class Peers {
   }
 }
 
-function unsupported(id: ServerId, protocol: number): MessageRefusal {
-  const why = `server ${id} speaks unsupported peer protocol ${protocol}; upgrade it to a release`
-  return { reason: 'senseless', why }
+/** Only `registered` brings servers into a cluster. The other messages of an older version do no harm. */
+function isFromOlderBalancer(message: ToServer): boolean {
+  return message.type === 'registered' && (message.protocol ?? 0) < OLDEST_PEER_PROTOCOL
 }
 
 function isSame(a: Address, b: Address): boolean {

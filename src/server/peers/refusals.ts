@@ -14,17 +14,9 @@ export const WHY_RECOVERING =
 export const WHY_UNAWARE =
   'this server does not know yet that keys have moved between shards: try again, or ask another server'
 
-/**
- * The code of a refusal after which the sender retries; if `unsupported`, with an older command.
- * Only the text is sent, and released versions compare it too, so these texts must not change.
- */
-export function retryCode(
-  outcome: WriteOutcome,
-): 'unaware' | 'unsupported' | 'tooFewVoters' | null {
-  if (outcome.kind !== 'notStored') return null
-  if (outcome.why === WHY_UNAWARE) return 'unaware'
-  if (outcome.why === WHY_OLDER || outcome.why === 'not a command') return 'unsupported'
-  return outcome.why === refusalText('tooFewVoters') ? 'tooFewVoters' : null
+/** Whether the sender retries after this refusal. Only the text is sent, so it must not change. */
+export function isUnaware(outcome: WriteOutcome): boolean {
+  return outcome.kind === 'notStored' && outcome.why === WHY_UNAWARE
 }
 
 /** The key has migrated: retry on its new shard. Clients see this only if the retry times out. */

@@ -3,7 +3,6 @@
  * flipped bit must not trigger its peers' assertions or exhaust the term counter. Like Raft itself,
  * this does not protect against a Byzantine member whose messages are plausible.
  */
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { Append } from '../raft/messages.ts'
 import type { Raft } from '../raft/raft.ts'
@@ -38,7 +37,7 @@ const LEADER_MESSAGES: ReadonlySet<PeerMessage['type']> = new Set([
 
 export interface MessageRefusal {
   /** `senseless` (an invalid message; the name is a metric label) also closes the stream. */
-  readonly reason: 'senseless' | 'foreign'
+  readonly reason: 'senseless' | 'foreign' | 'tooOld'
   readonly why?: string
 }
 
@@ -47,8 +46,8 @@ export class MessageValidator {
   /** The last known leader, kept because a removed server receives no more heartbeats. */
   #leader: { readonly id: ServerId; readonly term: number } | null = null
 
-  /** @param protocol The sender's version. @returns null to accept the message. */
-  refusalOf(message: PeerMessage, raft: Core, protocol: number | null): MessageRefusal | null {
+  /** @returns null to accept the message. */
+  refusalOf(message: PeerMessage, raft: Core): MessageRefusal | null {
     const why = this.#whyNot(message, raft)
     if (why !== null)
       return { reason: 'senseless', why: `${message.type} from ${message.from}: ${why}` }
@@ -57,8 +56,6 @@ export class MessageValidator {
       const isChanged = term !== this.#leader?.term || id !== this.#leader.id
       if (term >= raft.term && isChanged) this.#leader = { id, term }
     }
-    // Without a term, there is no way to tell whether the sender has become the leader meanwhile.
-    if (message.type === 'leave' && protocol !== null && protocol < SINCE.leaveTerm) return null
     return this.#isFromNonLeader(message, raft) ? { reason: 'foreign' } : null
   }
 

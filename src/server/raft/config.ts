@@ -2,19 +2,13 @@
 
 import { suitsCacheLeases } from '../../protocol/cluster/settings.ts'
 import { quorumSize } from '../../protocol/cluster/status.ts'
-import { FIRST_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import type { Config, ConfigMember, ServerId } from './types.ts'
 
 export const EMPTY_CONFIG: Config = { members: [], floor: 2 }
 
-/** The newest peer protocol version that all members support. */
-export function configProtocol({ protocol = FIRST_PROTOCOL }: Config): number {
+/** The peer protocol version that the log may use. The first stored configurations record none. */
+export function configProtocol({ protocol = 0 }: Config): number {
   return protocol
-}
-
-/** Whether an entry may hold several commands. */
-export function mayGroup(config: Config): boolean {
-  return configProtocol(config) >= SINCE.groups
 }
 
 /** The reads that a lease may confirm. */

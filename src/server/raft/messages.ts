@@ -33,7 +33,7 @@ const HEARTBEAT = {
 const HEARTBEAT_RESP = {
   ...IN_TERM,
   round: isCount,
-  /** Why the leader's entries are not acknowledged yet. Older versions omit it. */
+  /** Why the leader's entries are not acknowledged yet. */
   busy: optional(oneOf('receiving', 'writing')),
 }
 
@@ -51,20 +51,20 @@ export const RAFT_DATAGRAMS = {
   voteResp: {
     ...IN_TERM,
     granted: isBoolean,
-    /** The voter's log time (up to protocol 6, its wall clock). A new leader adopts the median. */
+    /** The voter's log time. A new leader adopts the median. */
     wallMs: isCount,
-    /** The voter's wall clock; absent from members that speak protocol 6 or an older one. */
+    /** The voter's wall clock. */
     clockMs: optional(isCount),
   },
   heartbeat: {
     ...HEARTBEAT,
-    /** The leader's log time. Since version 15. */
+    /** The leader's log time. */
     timeMs: optional(isCount),
-    /** Asks the followers to suspect this leader only after the long timeout. Since version 18. */
+    /** Asks the followers to suspect this leader only after the long timeout. */
     isSendingSnapshot: optional(isBoolean),
   },
   heartbeatResp: HEARTBEAT_RESP,
-  /** The leader has stepped down, after hearing no quorum for `silentMs`. Since version 15. */
+  /** The leader has stepped down, after hearing no quorum for `silentMs`. */
   quorumLost: { ...IN_TERM, silentMs: isCount },
 }
 
@@ -89,11 +89,11 @@ export const RAFT_FRAMES = {
   /** The leader's driver adds `pending`, which the response repeats. */
   readIndex: { ...IN_TERM, id: isCount, pending: optional(isPendingKeys) },
   readIndexResp: { ...IN_TERM, id: isCount, index: isCount, pending: optional(isPendingKeys) },
-  /** From a follower that catches up, for flow control only (catch-up-window.ts). Since version 17. */
+  /** From a follower that catches up, for flow control only (catch-up-window.ts). */
   processed: { ...IN_TERM, index: isCount },
   /**
    * The sender has the entries up to `index` in memory. This message and the next four belong to the
-   * leases of followers (grants.ts). Since version 16.
+   * leases of followers (grants.ts).
    */
   receipt: { ...OF_HOLDER, index: isCount },
   /** A receipt that also requests a lease. A refusal has no response. */

@@ -68,7 +68,6 @@ export class Progress {
   #sentMs = 0
   /** null unless the peer catches up. */
   #window: CatchUpWindow | null = null
-  #reportsProcessed = false
 
   constructor(nextIndex: number, nowMs: number) {
     this.nextIndex = nextIndex
@@ -100,15 +99,9 @@ export class Progress {
 
   /** Handles the message `processed`. Such a peer is busy, although it may have acknowledged everything. */
   processed(index: number, nowMs: number): void {
-    this.#reportsProcessed = true
     this.contactMs = nowMs
     this.idleSinceMs = null
     this.#window?.processed(index, nowMs)
-  }
-
-  /** Before protocol 17, acknowledgements take the place of that message. */
-  acknowledged(index: number, nowMs: number): void {
-    if (!this.#reportsProcessed) this.#window?.processed(index, nowMs)
   }
 
   /** Commits may wait for the entries after `commitIndex`, so no window delays those. */
@@ -205,7 +198,6 @@ export class Progress {
       this.state = 'replicate'
       this.snapshotBytes = 0
       this.#window = new CatchUpWindow()
-      this.#reportsProcessed = false
     }
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1)
     let freed = 0

@@ -28,11 +28,11 @@ export interface LeaderReadsOptions {
   readonly firstId: number
   readonly reads: Reads
   readonly lag: Lag
-  /** null unless another server leads and its version answers such requests. */
+  /** null unless another server leads. */
   readonly leader: () => ServerId | null
   readonly logTimeMs: () => number
-  /** Returns null if the message certainly was not sent. */
-  readonly send: (message: PeerMessage) => number | null
+  /** Returns false if the message certainly was not sent. */
+  readonly send: (message: PeerMessage) => boolean
 }
 
 interface Fetch {
@@ -102,7 +102,7 @@ export class LeaderReads {
     if (fetches.length === 0) return
     const keys = fetches.flatMap((fetch) => fetch.keys)
     const { id } = this.#asked.add(fetches, to, nowMs + TIMEOUT_MS)
-    if (send({ type: 'reads', from: self, to, id, keys }) !== null) return
+    if (send({ type: 'reads', from: self, to, id, keys })) return
     this.#asked.take(id)
     this.#notBeforeMs = nowMs + POLL_MS
   }

@@ -13,11 +13,9 @@
  * Items expire only when an entry with a later time is applied. Hiding them by an estimate of the
  * time would let them reappear after a failover, so their reads wait for such an entry instead.
  */
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import { isExpired } from '../keystore/expiry.ts'
 import { PINNED } from '../keystore/item.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, PendingKeys } from '../raft/types.ts'
 import type { ClientPace } from '../requests/batch-delay.ts'
@@ -298,20 +296,16 @@ export class ReadPolicy {
   /** The fills that a follower's read index can name, instead of waiting for their commit; or null. */
   get pendingKeys(): PendingKeys | null {
     const { fills } = this.#facts
-    const isKnown = configProtocol(this.#facts.state.machine.config) >= SINCE.followerFills
-    return isKnown && fills.isLeading ? fills.keys : null
+    return fills.isLeading ? fills.keys : null
   }
 
   /**
    * Whether the leader may give a follower a read index without `pendingKeys`. The follower treats
    * the index as committed, so the pending fills must be.
-   * Followers before protocol 13 do not check expiry themselves.
    */
-  admitsFollower({ fillIndex, timeMs }: Horizon): boolean {
+  admitsFollower({ fillIndex }: Horizon): boolean {
     const { raft, fills } = this.#facts
-    if (raft.role !== 'leader') return true
-    if (fills.isLeading && fills.lastIndex > 0 && fillIndex > raft.log.commitIndex) return false
-    const checksItself = configProtocol(this.#facts.state.machine.config) >= SINCE.timeReports
-    return checksItself || !this.#isAnyOverdue(timeMs)
+    if (raft.role !== 'leader' || !fills.isLeading) return true
+    return fills.lastIndex === 0 || fillIndex <= raft.log.commitIndex
   }
 }

@@ -67,9 +67,8 @@ export class RelayStream {
     return this.#stream.bufferedBytes
   }
 
-  /** The line feed makes a member before protocol 17 reply with an error, which ends the tunnel at once. */
   report(report: Report): void {
-    this.#write(encodeFrame(`${JSON.stringify(report)}\n`))
+    this.#write(encodeFrame(JSON.stringify(report)))
   }
 
   /** @param message Its bytes must stay valid. */

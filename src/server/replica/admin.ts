@@ -23,7 +23,7 @@ import {
   withSetting,
   wordOf,
 } from '../../protocol/cluster/settings.ts'
-import { OLDEST_PEER_PROTOCOL, PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import type { FileWatch } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -45,8 +45,6 @@ interface ConfigChange {
   readonly isCurrent: boolean
   readonly value: string
   readonly next: Config
-  /** The peer protocol version that all members need. */
-  readonly since?: number
   readonly logMessage: string
 }
 
@@ -63,7 +61,7 @@ export interface AdminOptions {
   readonly isStandalone: boolean
   readonly isUnconfirmed: boolean
   readonly isStopped: () => boolean
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   readonly tick: () => void
   readonly wake: () => void
   /** Returns a peer's protocol version; null if unknown. */
@@ -148,10 +146,8 @@ export class Admin {
     const value = setting.isSize ? `${word} bytes` : word
     const changed = withSetting(config, setting, word)
     // The record of a chosen `quorum` keeps a later `invite` from choosing another read mode.
-    const mayRecord = configProtocol(config) >= SINCE.cacheLeases && !config.shard
-    const next = word === 'quorum' && !mayRecord ? withPortableReads(changed) : changed
+    const next = word === 'quorum' && config.shard ? withPortableReads(changed) : changed
     const isCurrent = wordOf(setting, config) === word && next.reads === config.reads
-    const since = setting.sinceOf?.[word] ?? setting.since
     const { isStandalone, isUnconfirmed } = this.#options
     const situation = {
       eviction: config.eviction,
@@ -161,13 +157,10 @@ export class Admin {
     }
     const why = isCurrent ? null : setting.whyRefused?.(word, situation)
     if (why && this.#options.raft.role === 'leader') return { isDone: false, isRefused: true, why }
-    const tooOld = isCurrent ? null : this.#whyUnsupported(since)
-    if (tooOld?.isRefused) return tooOld
     return this.#changeConfigTo({
       isCurrent,
       value,
       next,
-      since,
       logMessage: `${setting.title} set to ${value}`,
     })
   }
@@ -212,13 +205,13 @@ export class Admin {
     })
   }
 
-  /** Whether this shard supports eviction and has committed this version of the settings. */
+  /** Whether this shard has committed this version of the settings. */
   awaitEviction(version: number): Changed {
     const { raft, state } = this.#options
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     const applied = state.machine.evictionVersion
     const why = applied >= version ? String(applied) : 'the eviction settings have not arrived yet'
-    return this.#whyUnsupported(SINCE.eviction) ?? { isDone: applied >= version, why }
+    return { isDone: applied >= version, why }
   }
 
   /** @returns as `why`, how many items of this shard the last lists have made kept, and evictable. */
@@ -235,7 +228,7 @@ export class Admin {
   adoptEviction(eviction: EvictionSettings | undefined): boolean {
     const { config } = this.#options.raft
     if (!isNewer(eviction, config.eviction)) return true
-    if (configProtocol(config) < protocolForLists(eviction)) return true
+    if (configProtocol(config) < protocolForLists(eviction)) return false
     return this.changeConfig({ ...config, eviction })
   }
 
@@ -247,15 +240,12 @@ export class Admin {
     if (config.shard?.index) return { isDone: false, why: 'only shard 0 records backups' }
     if (result.atMs > latestMs) return { isDone: false, why: "the backup's time is in the future" }
     const backup = withResult(config.backup ?? {}, result, latestMs)
-    return (
-      this.#whyUnsupported(SINCE.backupRecord) ??
-      this.#changeConfigTo({
-        isCurrent: backup === null,
-        value: String(result.atMs),
-        next: backup ? { ...config, backup } : config,
-        logMessage: result.failure ? `a backup failed: ${result.failure}` : 'a backup succeeded',
-      })
-    )
+    return this.#changeConfigTo({
+      isCurrent: backup === null,
+      value: String(result.atMs),
+      next: backup ? { ...config, backup } : config,
+      logMessage: result.failure ? `a backup failed: ${result.failure}` : 'a backup succeeded',
+    })
   }
 
   /** @param protocol The version that added a feature. */
@@ -270,14 +260,13 @@ export class Admin {
   }
 
   #changeConfigTo(change: ConfigChange): Changed {
-    const { isCurrent, value, next, since = OLDEST_PEER_PROTOCOL, logMessage } = change
+    const { isCurrent, value, next, logMessage } = change
     const raft = this.#begin()
     if (raft.role !== 'leader') return { isDone: false, why: whyNotLeader(raft.leaderId) }
     if (this.#options.files.loss !== null)
       return { isDone: false, isRefused: true, why: this.#options.files.whyRefused }
     const isCommitted = (raft.log.config?.index ?? 0) <= raft.log.commitIndex
     if (isCurrent) return { isDone: isCommitted, why: isCommitted ? value : 'not committed yet' }
-    if (configProtocol(raft.config) < since) return { isDone: false, why: WHY_OLDER }
     const proposed = raft.proposeConfig(next)
     if ('refused' in proposed) return { isDone: false, why: refusalText(proposed.refused) }
     this.#options.logger.info({ term: raft.term }, logMessage)

@@ -215,15 +215,8 @@ export class Inbox {
   outgoingLost(id: ServerId): void {
     const { raft, loop, forwarder, useExchange } = this.#options
     raft.outgoingLost(id)
-    forwarder.outgoingLost(id)
+    forwarder.linkLost(id)
     useExchange.linkLost(id)
-    loop.wake()
-  }
-
-  /** The stream never opened, so nothing sent on it has arrived: its writes may be sent again. */
-  outgoingNeverOpened(id: ServerId, stream: number): void {
-    const { loop, forwarder } = this.#options
-    forwarder.unheard(id, stream)
     loop.wake()
   }
 
@@ -232,7 +225,7 @@ export class Inbox {
     tick()
     raft.incomingClosed(id)
     batching.followerLeft(id)
-    forwarder.leaderLost(id)
+    forwarder.linkLost(id)
     loop.wake()
   }
 

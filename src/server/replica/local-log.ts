@@ -85,7 +85,7 @@ export class LocalLog {
   }
 
   apply(entries: readonly LogEntry[]): void {
-    const { clock, state, keystore, snapshots, proposals, forwarder, metrics } = this.#options
+    const { clock, state, keystore, snapshots, proposals, metrics } = this.#options
     if (snapshots.isLoading) return // the snapshot covers them
     for (const entry of entries) {
       keystore.grownBytes += entry.bytes
@@ -94,7 +94,6 @@ export class LocalLog {
     }
     if (entries.length === 0) return
     this.#markCompleted()
-    forwarder.addValues()
     keystore.paceLog()
     keystore.beginIfDue()
   }

@@ -73,7 +73,7 @@ export interface ReplicaLoopOptions {
   readonly admin: Admin
   readonly tick: () => void
   /** See `ReplicaOptions` for these four. */
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   readonly flush: (() => void) | undefined
   readonly onSettled: (() => void) | undefined
   readonly yieldToClients: (() => Promise<void>) | undefined
@@ -308,7 +308,7 @@ export class ReplicaLoop {
   #sendAll(messages: readonly Message<LogEntry>[]): void {
     const { raft, send, flush } = this.#options
     for (const message of messages) {
-      if (send(message) === null) raft.outgoingLost(message.to)
+      if (!send(message)) raft.outgoingLost(message.to)
     }
     flush?.()
   }

@@ -2,15 +2,12 @@
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { BootstrapParams } from '../../protocol/cluster/balancer.ts'
+import { protocolForLists } from '../../protocol/cluster/eviction-settings.ts'
 import { settingsOf, withDefaultReads } from '../../protocol/cluster/settings.ts'
 import { bootstrapState } from '../../protocol/cluster/shard-map.ts'
-import {
-  bootstrapSettings,
-  protocolForSettings,
-  type StartOptions,
-} from '../../protocol/cluster/start-options.ts'
+import { bootstrapSettings, type StartOptions } from '../../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
-import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { DEFAULT_LIMITS, type Limits, type SlownessRules } from '../limits/capacity-rules.ts'
 import { DiskWatch } from '../limits/disk-watch.ts'
 import { type ClockReading, readClock } from '../log/clock-file.ts'
@@ -83,8 +80,8 @@ export interface ReplicaOptions {
     found: InitialState,
     machine: Restored['machine'],
   ) => Promise<InitialState>
-  /** Returns the number of the stream used, or null if the message certainly was not sent. */
-  readonly send: (message: PeerMessage) => number | null
+  /** Returns false if the message certainly was not sent. */
+  readonly send: (message: PeerMessage) => boolean
   /** Called when an operator has removed this server from the cluster. */
   readonly onLeave: () => void
   /** Called when a server is being reassigned to another shard. */
@@ -138,7 +135,7 @@ export async function createLog(
   await log.close()
 }
 
-type Founder = Pick<ReplicaOptions, 'self' | 'io' | 'clusterId' | 'startOptions' | 'protocol'> & {
+type Founder = Pick<ReplicaOptions, 'self' | 'io' | 'clusterId' | 'startOptions'> & {
   /** See `Config.isForming`. */
   readonly isForming?: true
 }
@@ -218,7 +215,7 @@ export function directoryOf({ directory, group, clusterId }: ReplicaOptions): st
 
 /** Writes the first entry of a new group: a configuration with this server alone. */
 export async function writeFirstEntry(
-  { self, io, clusterId, startOptions, isForming, protocol: spoken = PROTOCOL }: Founder,
+  { self, io, clusterId, startOptions, isForming }: Founder,
   { shard, isSingle }: BootstrapParams,
   store: LogStore,
 ): Promise<void> {
@@ -228,19 +225,14 @@ export async function writeFirstEntry(
   // A shard that is added later inherits its settings, and only shard 0 chooses the lists.
   const asked = startOptions && !state?.moves ? bootstrapSettings(startOptions, wallMs) : {}
   // Possible sessions are evictable in a cluster, so a lease would serve them.
-  const choosesReads = isForming && !startOptions?.persistsSessions && spoken >= SINCE.cacheLeases
+  const choosesReads = isForming && !startOptions?.persistsSessions
   const given = choosesReads ? withDefaultReads(asked) : asked
-  const protocol = Math.max(
-    state ? SINCE.shards : 0,
-    isForming ? SINCE.peerLists : 0,
-    protocolForSettings(given),
-  )
   const config: Config = {
     members,
     floor: isSingle ? 1 : 2,
     ...(isForming && { isForming }),
     ...(state && { shard: state }),
-    ...(protocol > 0 && { protocol }),
+    protocol: protocolForLists(given.eviction ?? {}),
     ...(state?.index ? settingsOf(given) : given),
   }
   const id = { term: 1, index: 1 }

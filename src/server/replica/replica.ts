@@ -344,10 +344,6 @@ export class Replica {
     this.#inbox.outgoingLost(id)
   }
 
-  outgoingNeverOpened(id: ServerId, stream: number): void {
-    this.#inbox.outgoingNeverOpened(id, stream)
-  }
-
   incomingClosed(id: ServerId): void {
     this.#inbox.incomingClosed(id)
   }

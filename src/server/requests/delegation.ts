@@ -6,9 +6,8 @@
  */
 
 import { quorumSize } from '../../protocol/cluster/status.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { type ConfirmationTerms, voterName } from '../../protocol/memcached/client-confirmation.ts'
-import { configProtocol, voterIds } from '../raft/config.ts'
+import { voterIds } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, Entry, ServerId } from '../raft/types.ts'
 
@@ -42,7 +41,6 @@ export class Delegation {
   static offer(leader: Leader, group: Group): Delegation | null {
     const { role, isVoter, config } = leader
     if (role !== 'leader' || !isVoter || config.reads === 'lease') return null
-    if (configProtocol(config) < SINCE.clientConfirmation) return null
     const delegation = new Delegation(leader, group)
     const { count, voters } = delegation.terms
     return count > 0 && voters.length >= count ? delegation : null

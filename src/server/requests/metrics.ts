@@ -1,7 +1,7 @@
 /** Latencies and refusal counts. The clock is read per input or entry, not for each request. */
 import { Durations } from '../../io/durations.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
-import { retryCode } from '../peers/refusals.ts'
+import { isUnaware } from '../peers/refusals.ts'
 
 export type RefusalReason = 'memory' | 'disk' | 'no_leader' | 'outcome_unknown' | 'other'
 
@@ -41,9 +41,8 @@ export class RequestMetrics {
       if (outcome.isProvisional && outcome.reply === 'STORED') this.earlyFillCount += count
       return
     }
-    const code = retryCode(outcome)
-    // A healthy cluster gives these, for example during an upgrade, so they are only counted.
-    if (code === 'unsupported' || code === 'unaware') this.#refused.other += count
+    // A healthy cluster gives this refusal, so it is only counted.
+    if (isUnaware(outcome)) this.#refused.other += count
     else if (outcome.kind === 'unknown') this.refuse('outcome_unknown', count)
     else if (outcome.kind === 'notStored' && outcome.lacks) this.refuse(outcome.lacks, count)
     else this.refuse(knowsLeader ? 'other' : 'no_leader', count)

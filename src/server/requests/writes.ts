@@ -10,17 +10,14 @@ import { ClientPace } from './batch-delay.ts'
  */
 export class ClientState extends ClientPace {
   /**
-   * How many writes wait for a leader. Invariant: this count and the next two are never negative,
+   * How many writes wait for a leader. Invariant: this count and the next are never negative,
    * which would let a write overtake an earlier write.
    */
   waitingCount = 0
   /** How many writes were forwarded in a session, which keeps their order across leaders. */
   numberedCount = 0
-  forwardedCount = 0
   /** The last write that was forwarded in a session. */
   lastNumbered: Write | null = null
-  /** The term in which they were forwarded. */
-  term = 0
   #elsewhere: ClientState[] | null = null
   /** The version of the routing table with which the in-flight writes were sent. */
   routes = 0
@@ -52,7 +49,7 @@ export class ClientState extends ClientPace {
 
   /** How many writes are in flight to any shard, excluding those that this server has proposed. */
   get openCount(): number {
-    let count = this.waitingCount + this.numberedCount + this.forwardedCount
+    let count = this.waitingCount + this.numberedCount
     if (this.isFlushing) count++
     if (this.unchanged) count += this.unchanged.length
     if (this.#elsewhere) for (const other of this.#elsewhere) count += other?.openCount ?? 0
@@ -131,11 +128,6 @@ export interface Write extends Outgoing {
   waitsFor: string | null
   /** Whether the `Outbox` has it. */
   isNumbered: boolean
-  /** Whether the `LegacyForwarder` has it; if so, its request ID and where it was last sent. */
-  isForwarded: boolean
-  id: number
-  sentTo: ServerId | null
-  stream: number
   /** Whether it has its outcome, or was proposed here after all. */
   isDone: boolean
 }

@@ -16,9 +16,8 @@ import {
   withoutPrefixes,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { settingNamed } from '../../protocol/cluster/settings.ts'
-import { isUnused } from '../../protocol/cluster/shard-map.ts'
 import type { Layout } from '../../protocol/cluster/shard-state.ts'
-import { OLDEST_PEER_PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { WHY_OLDER } from '../peers/refusals.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -103,7 +102,7 @@ function transferLeadership(request: RequestOf<'transferLeadership'>, replica: R
 }
 
 function changeSetting(request: RequestOf<'setting'>, { gateway }: AdminTarget): string {
-  const { canonical, rule, since, defaultWord } = settingNamed(request.name)
+  const { canonical, rule } = settingNamed(request.name)
   const word = canonical(request.word)
   if (word === null) return failure(rule)
   if (!gateway.replica) return failure(gateway.whyNoReplica)
@@ -111,16 +110,6 @@ function changeSetting(request: RequestOf<'setting'>, { gateway }: AdminTarget):
     const why =
       'a token cluster sets growth itself: add or take out machines with raftcached join and leave'
     return progress({ isDone: false, isRefused: true, why })
-  }
-  const isNew = since > OLDEST_PEER_PROTOCOL && word !== defaultWord
-  const views = isNew ? (gateway.shards?.gossip.views ?? []) : []
-  // Any server of any shard may receive a request that the setting affects.
-  const older = views.filter((view) => (view?.protocol ?? 0) < since)
-  if (older.some((view) => view && !isUnused(view.state))) {
-    return progress({ isDone: false, isRefused: true, why: WHY_OLDER })
-  }
-  if (older.length > 0) {
-    return progress({ isDone: false, why: 'a shard is unreachable, or has no keys yet' })
   }
   return progress(gateway.replica.admin.changeSetting(request.name, word))
 }
@@ -146,9 +135,9 @@ function changeEviction(
   if (invalid !== null) return failure(invalid)
   const current = raft.config.eviction?.[name] ?? []
   const list = edit === null ? given : (edit === 'add' ? unionOf : withoutPrefixes)(current, given)
-  // An older shard would adopt the new version without a list that it does not know.
+  // An older shard would adopt the new version with a form that it cannot read.
   const since = protocolForLists({ [name]: list })
-  const isTooNew = since > SINCE.eviction && !gateway.speaks(since)
+  const isTooNew = since > OLDEST_PEER_PROTOCOL && !gateway.speaks(since)
   const why = isTooNew ? WHY_OLDER : whyNoList(name, list)
   if (why !== null) return progress({ isDone: false, isRefused: true, why })
   return progress(admin.changeEviction({ [name]: list }))

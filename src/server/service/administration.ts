@@ -3,7 +3,7 @@ import type { Logger } from '../../io/logger.ts'
 import type { Layout } from '../../protocol/cluster/shard-state.ts'
 import { whyNotLeader } from '../peers/refusals.ts'
 import { readerOf } from '../read/reads.ts'
-import { type BalancersNow, type ReshardResult, reshard } from '../shards/migration/reshard.ts'
+import { type ReshardResult, reshard } from '../shards/migration/reshard.ts'
 import { type AdminRequest, type AdminTarget, runAdminCommand } from './admin-commands.ts'
 import type { ClientGateway } from './client-gateway.ts'
 
@@ -16,7 +16,7 @@ export interface AdministrationOptions {
   /** Whether a client waits for the outcome of a write. */
   readonly isAnyWriting: () => boolean
   readonly clusterId: () => string | null
-  readonly balancersNow: () => BalancersNow
+  readonly hasBalancer: () => boolean
 }
 
 export class Administration implements AdminTarget {
@@ -78,7 +78,7 @@ export class Administration implements AdminTarget {
       replica,
       group: this.#options.clusterId() ?? '',
       liveCount: this.runningCount,
-      ...this.#options.balancersNow(),
+      hasBalancer: this.#options.hasBalancer(),
       shards: shards?.gossip.views ?? [],
       memoryOf: (shard: number) => shards?.gossip.memoryOf(shard) ?? { isRecent: true },
       cancellation: shards?.cancellation,

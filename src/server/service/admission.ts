@@ -116,7 +116,6 @@ export class Admission {
     return this.#isServing || (this.#wasAnonymous && !this.#isMarked) ? 'anybody' : 'nobody'
   }
 
-  /** @param admits Absent in old versions, which may have no users and must not cause a lockout. */
   onHello(id: ServerId, admits: Admits = 'anybody'): void {
     if (this.#isServing) return this.#warnOfLogin(id, admits)
     if (this.#heard.has(id) || this.#heard.size < HEARD_MAX) this.#heard.set(id, admits)

@@ -1,7 +1,7 @@
 /**
  * Completes `flush_all` in cache mode, where it removes only the evictable items.
  *
- * The log decides what a flush means. With shards or older members, it answers that the flush is
+ * The log decides what a flush means. With shards, it answers that the flush is
  * selective. This server then scans the hash space with `flush_range` commands, each of which removes
  * about a thousand items. They are routed like writes of a key, so they wait for a migration, follow it, and
  * survive a failover. Each step is a legal eviction, so a scan may be repeated, and needs no replicated cursor.
@@ -10,7 +10,6 @@
 import type { Clock, Timers } from '../../io/io.ts'
 import { type BackoffRange, retryDelayMs } from '../../protocol/backoff.ts'
 import { HASHES } from '../../protocol/cluster/hash-ranges.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import {
   CACHE_IS_FLUSHED,
   FLUSH_IS_SCHEDULED,
@@ -19,12 +18,10 @@ import {
   isFlushOfAll,
   nextHashIn,
   versionInReply,
-  withoutAll,
 } from '../../protocol/commands/flush-lines.ts'
 import { isOnceAt, readOnce } from '../../protocol/commands/session-lines.ts'
 import { FLUSH_IS_RUNNING } from '../../protocol/memcached/error-replies.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Replica } from '../replica/replica.ts'
 import { ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
 
@@ -94,7 +91,7 @@ export class CacheFlushes {
 
   /** @param command A `flush_all`, which may be numbered; valid only during the call. */
   flush(command: Buffer, waiter: Waiter, sinceMs = this.#nowMs): void {
-    const { io, replica, write, hasShards } = this.#options
+    const { io, write, hasShards } = this.#options
     const once = isOnceAt(command, 0) ? readOnce(command, 0) : null
     const isOfAll = isFlushOfAll(command)
     if (!isOfAll && this.#mustCount && this.#nowMs < sinceMs + COUNT_MS_MAX) {
@@ -113,10 +110,7 @@ export class CacheFlushes {
       else if (version === null) waiter.done({ ...outcome, reply: 'OK' })
       else this.#complete(once && `${once.session} ${once.number}`, version, outcome.index, waiter)
     }
-    // Older members do not know the option, and have no cache mode either.
-    const config = replica()?.raft.config
-    const isOlder = config !== undefined && configProtocol(config) < SINCE.cacheMode
-    write(isOfAll && isOlder ? withoutAll(command) : command, waiterOf(waiter.client, onLogged))
+    write(command, waiterOf(waiter.client, onLogged))
   }
 
   /** Call it in each turn: the leader runs a delayed flush that is due. */

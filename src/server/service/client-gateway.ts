@@ -398,6 +398,7 @@ export class ClientGateway implements ClientStore {
     return settings?.itemSizeMax ?? this.#itemSizeMaxBefore
   }
 
+  /** Whether every shard is known to have recorded this peer protocol version. */
   speaks(protocol: number): boolean {
     if (!this.replica || configProtocol(this.replica.machine.config) < protocol) return false
     return this.shards?.gossip.views.every((view) => (view?.protocol ?? 0) >= protocol) ?? true

@@ -17,7 +17,7 @@ export interface KnownMembers {
   readonly members: readonly ServerAddress[]
   /** This server's ID. */
   readonly self: string
-  /** The highest `membersVersion` of any shard; 0 while older servers are members. */
+  /** The highest `membersVersion` of any shard. */
   readonly loggedVersion: number
   readonly unixMs: number
 }

@@ -2,13 +2,11 @@
 import { type HashRange, isIn } from '../../protocol/cluster/hash-ranges.ts'
 import { plannedRanges } from '../../protocol/cluster/layout.ts'
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { commandsIn } from '../../protocol/commands/commands.ts'
 import { isOnceAt, readOnce, shardOfSession } from '../../protocol/commands/session-lines.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
 import type { Items, OverlapView } from '../read/read-view.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -45,8 +43,7 @@ export class ReplicaView implements OverlapView {
     this.#appliedConfig = machine.config
     this.#epoch = owner.shards?.writes.ownEpoch ?? 0
     this.#planned = shard && plan ? (plannedRanges(plan)[shard.index] ?? []) : null
-    const hasRouter = (shard === undefined) === (owner.shards === null)
-    this.isUsable = hasRouter && configProtocol(machine.config) >= SINCE.sessions
+    this.isUsable = (shard === undefined) === (owner.shards === null)
   }
 
   /** If not, it still serves the reads that use it, but new ones need another. */

@@ -16,7 +16,6 @@ import { type Recent, recentReply } from '../../protocol/cluster/recent.ts'
 import { settingsOf } from '../../protocol/cluster/settings.ts'
 import type { ClientAccess, ClusterStatus } from '../../protocol/cluster/status.ts'
 import { usageReply } from '../../protocol/cluster/usage.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { Discovered } from '../../protocol/memcached/discovery.ts'
 import type { HeardBalancer } from '../discovery/balancer-link.ts'
 import { totalOf, unprotectedIn } from '../keystore/merged-items.ts'
@@ -189,7 +188,7 @@ export class Reports {
       memory: this.memoryUse,
       isViewOpen: replica?.keystore.isViewOpen,
       settings: { ...settingsOf(replica?.raft.config ?? {}), itemSizeMax },
-      isReadModeOpen: this.#gateway.speaks(SINCE.cacheLeases) && !replica?.raft.config.reads,
+      isReadModeOpen: replica !== null && !replica.raft.config.reads,
       backOffMs: replica?.raft.backOffMs,
       eviction: replica?.raft.config.eviction,
       connectionsMax,

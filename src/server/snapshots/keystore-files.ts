@@ -22,12 +22,7 @@ import { APART_MS } from '../../protocol/commands/absolute-times.ts'
 import { BLOCK_SUMS, BlockSums } from '../keystore/block-sums.ts'
 import { NO_CACHE_STATE } from '../keystore/cache-state.ts'
 import type { ItemsView } from '../keystore/items-view.ts'
-import {
-  encodeKeystore,
-  formatFor,
-  type KeystoreHeader,
-  writeKeystore,
-} from '../keystore/keystore-file.ts'
+import { encodeKeystore, type KeystoreHeader, writeKeystore } from '../keystore/keystore-file.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import type { LogStore } from '../log/log-store.ts'
@@ -484,7 +479,6 @@ export class KeystoreFiles {
     const { clusterId, group, raft } = this.#options
     const { appliedIndex: index, config } = machine
     return {
-      format: formatFor(config),
       clusterId,
       group,
       index,

@@ -7,7 +7,6 @@
  * it removes all evictable items with one entry, for which the reserve file has room. Deletes of kept
  * keys may use that file too, because a refused logout leaves a session valid.
  */
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { parseCommand } from '../../protocol/commands/commands.ts'
 import { EVICT_ALL, mayInvalidate, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import { specAt } from '../../protocol/commands/table.ts'
@@ -22,7 +21,6 @@ import type { LogEntry } from '../log/record.ts'
 import type { DiskConditions } from '../members/disk-conditions.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { lackOutcome } from '../peers/refusals.ts'
-import { configProtocol, voterCount } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { UnappliedKeys } from '../requests/unapplied.ts'
 import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
@@ -96,7 +94,7 @@ export class DiskAdmission {
     const mayUseReserve = (!isEvictable || state.persistsSessions) && this.#mayDelete
     if (isDelete(command) && mayUseReserve) return this.#admitDelete()
     const isCacheStore = isEvictable && spec?.effect !== 'keeps'
-    if (!this.isShort && (!isCacheStore || isPinning(command) || !this.#isSupported)) return null
+    if (!this.isShort && (!isCacheStore || isPinning(command))) return null
     if (!isEvictable && !conditions.isLogFull && keystore.isFreeingCacheSpace) return 'wait'
     if (this.isShort && !this.#hasCache) return REFUSED
     const mayBeStale =
@@ -114,9 +112,7 @@ export class DiskAdmission {
 
   /** Whether a quorum would store a delete in the last of its space. */
   get #mayDelete(): boolean {
-    const { raft, conditions } = this.#options
-    if (conditions.isLogFull) return false
-    return voterCount(raft.config) === 1 || configProtocol(raft.config) >= SINCE.lastDeletes
+    return !this.#options.conditions.isLogFull
   }
 
   /** A burst of deletes must not overrun the part of the reserve file that elections need. */
@@ -125,15 +121,11 @@ export class DiskAdmission {
     return raft.unappliedBytes > reserveFileBytes(disk.reserveBytes) / 8 ? 'wait' : null
   }
 
-  /** Whether there may be evictable items, and every member can remove them for lack of space. */
+  /** Whether there may be evictable items. */
   get #hasCache(): boolean {
     const { evictable } = this.#options.state.machine.items
-    if (!evictable || !this.#isSupported) return false
+    if (!evictable) return false
     return evictable.bytes > 0 || evictable.isCounting || this.#options.unapplied.hasAnyStore
-  }
-
-  get #isSupported(): boolean {
-    return configProtocol(this.#options.raft.config) >= SINCE.fullDisks
   }
 
   /** Whether the key may have a value that must not be served if the command is refused. */

@@ -1,5 +1,4 @@
 /** The leader's side of forwarding: proposes the writes of other servers in order, and sends their outcomes. */
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { isCanonical } from '../../protocol/commands/commands.ts'
 import { VOIDED } from '../../protocol/commands/session-lines.ts'
 import type { Fills } from '../cache/fills.ts'
@@ -16,7 +15,6 @@ import {
 } from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { refusalText } from '../peers/refusals.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'
 import { AWAITING_FILLS } from '../read/follower-reads.ts'
@@ -245,7 +243,6 @@ export class ForwardServer {
     const progress = raft.progressOf(to)
     // Like the sender of a read request, the peer must have followed this leader in this term.
     if (progress?.state !== 'replicate' || progress.commitSent >= index) return
-    if (configProtocol(raft.config) < SINCE.commitWithOutcomes) return
     send({ type: 'readIndexResp', from: raft.id, to, term: raft.term, id: AWAITING_FILLS, index })
   }
 }

@@ -5,15 +5,13 @@
  */
 import type { Clock } from '../../io/io.ts'
 import { MIB, NO_BYTES } from '../../protocol/bytes.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hashOfCommand, routeOfCommand } from '../../protocol/commands/command-shard.ts'
-import { parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
+import { parseCommand } from '../../protocol/commands/commands.ts'
 import { type Run, withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import { violated } from '../../protocol/invariant.ts'
 import { concatBuffers } from '../../protocol/mapped-memory.ts'
 import type { ItemReply } from '../../protocol/memcached/replies.ts'
-import { LegacyForwarder } from '../compat/legacy-forwarder.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { makesRoom } from '../limits/capacity-rules.ts'
@@ -24,11 +22,9 @@ import {
   asRefusal,
   MOVED_OUTCOME,
   refusalText,
-  WHY_OLDER,
   whyOutage,
   whyUnconfirmed,
 } from '../peers/refusals.ts'
-import { configProtocol } from '../raft/config.ts'
 import { IndexRing } from '../raft/index-ring.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { ServerId } from '../raft/types.ts'
@@ -78,12 +74,10 @@ export interface ForwarderOptions {
   readonly firstId: number
   /** Returns the latest known version of the group's hash ranges. */
   readonly epoch: () => number
-  /** Returns the protocol version that the group's configuration records, as far as it is known. */
-  readonly groupProtocol: () => number
   /** Receives a write whose key has migrated, with its position in the order of arrival. */
   readonly onMoved: (command: Buffer, waiter: Waiter, number: number) => void
-  /** Returns the number of the stream used, or null if the message certainly was not sent. */
-  readonly send: (message: PeerMessage) => number | null
+  /** Returns false if the message certainly was not sent. */
+  readonly send: (message: PeerMessage) => boolean
 }
 
 export class Forwarder {
@@ -97,13 +91,10 @@ export class Forwarder {
   readonly #leadership: Leadership
   readonly #local: LocalGroup | undefined
   readonly #outbox: Outbox<Write>
-  readonly #legacy: LegacyForwarder | undefined
   readonly #facts: Reused<DeliveryFacts> = {
     mustFollow: false,
     leader: null,
-    isTooNew: false,
     lacksDisk: false,
-    hasSessions: false,
     isOutboxFull: false,
   }
   #count = 0
@@ -126,32 +117,26 @@ export class Forwarder {
     this.#leadership = leadership
     this.#local = local
     let id = options.firstId
-    const nextId = (): number => id++
-    const wait = (write: Write, why: string): void => this.#wait(write, why)
-    const finish = (write: Write, outcome: WriteOutcome): void => this.#finish(write, outcome)
-    this.#legacy =
-      local &&
-      new LegacyForwarder({ raft: local.raft, state: local.state, nextId, send, wait, finish })
     this.#outbox = new Outbox<Write>({
       raft: leadership,
       isMember: local !== undefined,
       appliesSoon: () => local?.appliesSoon() ?? false,
-      nextId,
+      nextId: () => id++,
       send: (message) => {
-        if (!local || message.to !== leadership.id) return send(message) !== null
+        if (!local || message.to !== leadership.id) return send(message)
         local.receive(message)
         return true
       },
       finish: (write, outcome) => {
         if (write.isFilled) this.fills.settled(write)
-        finish(write, outcome)
+        this.#finish(write, outcome)
       },
       onFilled: (write, outcome) => {
         // An earlier write of the connection could still be resent, and would then follow the fill.
         if (write.isDone || (write.previous && !write.previous.isFilled)) return
         write.isFilled = true
         this.fills.acknowledged(write)
-        finish(write, outcome)
+        this.#finish(write, outcome)
       },
     })
   }
@@ -179,20 +164,14 @@ export class Forwarder {
 
   /** Whether a new write must wait for earlier writes of its connection that may be sent again. */
   mustFollow(client: ClientState): boolean {
-    const { waitingCount, forwardedCount, numberedCount } = client
+    const { waitingCount, numberedCount } = client
     if (waitingCount > 0) return true
     if (this.hasOrphans && this.#knowsLeader) return true
-    if (forwardedCount > 0 && (this.#hasSessions() || this.#legacy?.mustWait(client))) return true
-    // During an upgrade, the next leader's configuration may not allow sessions.
-    return numberedCount > 0 && (this.#isLeader() || !this.#hasSessions())
+    return numberedCount > 0 && this.#isLeader()
   }
 
   #isLeader(): boolean {
     return this.#local?.raft.role === 'leader'
-  }
-
-  #hasSessions(): boolean {
-    return !this.#local || configProtocol(this.#local.raft.config) >= SINCE.sessions
   }
 
   /** Sets the deadline and the arrival time of a new write. */
@@ -222,20 +201,16 @@ export class Forwarder {
     const write: Write = {
       number,
       epoch: this.#options.epoch(),
-      id: 0,
       command: concatBuffers([command]),
       waiter,
       waitsFor: null,
-      isForwarded: false,
       isNumbered: false,
       openCount: 0,
       whyNotTaken: 'no leader is known',
-      sentTo: null,
-      stream: 0,
       isGet,
       valueBytes: item?.value.length ?? 0,
       hash: this.#local ? hashOfCommand(plain) : null,
-      mayBeFill: this.#mayBeFill(waiter),
+      mayBeFill: acceptsEarlyReply(waiter, this.#local?.state.machine.isCacheMode === true),
       previous: null,
       isFilled: false,
       answer: null,
@@ -243,11 +218,6 @@ export class Forwarder {
     }
     this.#writes.set(write.number, write)
     return write
-  }
-
-  #mayBeFill(waiter: Waiter): boolean {
-    if (!acceptsEarlyReply(waiter, this.#local?.state.machine.isCacheMode === true)) return false
-    return this.#options.groupProtocol() >= SINCE.followerFills
   }
 
   /** Whether a write of this key that has passed through this server may still be applied. */
@@ -270,16 +240,12 @@ export class Forwarder {
         write.isNumbered = true
         this.awaitsAnswer = true
         return this.#outbox.add(write)
-      case 'forwardOnce':
-        return this.#legacy?.add(write, this.#leadership.leaderId as ServerId)
       case 'awaitEarlier':
         return this.#wait(write, 'earlier writes on this connection are waiting for a leader')
       case 'awaitLeader':
         return this.#wait(write, 'no leader is known')
       case 'awaitOutbox':
         return this.#wait(write, 'the leader does not answer')
-      case 'refuseTooNew':
-        return this.#finish(write, { kind: 'notStored', why: WHY_OLDER })
       case 'refuseNoDisk':
         return this.#finish(write, this.#diskLack?.outcome as WriteOutcome)
     }
@@ -289,21 +255,9 @@ export class Forwarder {
     const facts = this.#facts
     facts.mustFollow = this.mustFollow(waiter.client)
     facts.leader = this.#isLeader() ? 'self' : this.#knowsLeader ? 'other' : null
-    facts.isTooNew = this.#isTooNew(command)
     facts.lacksDisk = this.#diskLack !== null && this.#lacksDiskFor(withoutNumber(command))
-    facts.hasSessions = this.#hasSessions()
     facts.isOutboxFull = this.#outbox.isFull
     return facts
-  }
-
-  /**
-   * An older leader would log a refused `set` unchecked, and its `raftcached verify` would reject
-   * it.
-   */
-  #isTooNew(command: Buffer): boolean {
-    if (this.#options.groupProtocol() >= SINCE.refusedSets) return false
-    const plain = withoutNumber(command)
-    return hasVerb(plain, 'delete') && protocolFor(plain) >= SINCE.refusedSets
   }
 
   /** Even a refused write uses some bytes of the leader's log. */
@@ -365,14 +319,13 @@ export class Forwarder {
       client.waitingCount--
       this.#waitingBytes -= write.command.length
     }
-    this.#legacy?.remove(write)
     if (write.isNumbered) client.numberedCount--
     write.waitsFor = null
     write.isNumbered = false
-    const { waitingCount, numberedCount, forwardedCount } = client
+    const { waitingCount, numberedCount } = client
     const waitingBytes = this.#waitingBytes
-    if (waitingCount < 0 || numberedCount < 0 || forwardedCount < 0 || waitingBytes < 0) {
-      const facts = { waitingCount, numberedCount, forwardedCount, waitingBytes }
+    if (waitingCount < 0 || numberedCount < 0 || waitingBytes < 0) {
+      const facts = { waitingCount, numberedCount, waitingBytes }
       violated('a count of writes in flight is negative', facts)
     }
   }
@@ -475,29 +428,16 @@ export class Forwarder {
   // ---------------------------------------------------------------- with another leader
 
   get isAnyToForward(): boolean {
-    return this.#legacy?.isAnyToSend || this.#outbox.isDue(this.#options.clock.monotonicMs())
+    return this.#outbox.isDue(this.#options.clock.monotonicMs())
   }
 
   sendForwards(): void {
     this.#outbox.send(this.#options.clock.monotonicMs())
-    this.#legacy?.send()
   }
 
-  /** Nothing that was sent on this stream arrived, so its writes may be sent again. */
-  unheard(id: ServerId, stream: number): void {
+  /** Messages to or from this server may be lost. */
+  linkLost(id: ServerId): void {
     this.#outbox.lost(id)
-    this.#legacy?.unheard(id, stream)
-  }
-
-  /** Messages to the leader may be lost. */
-  outgoingLost(id: ServerId): void {
-    this.#outbox.lost(id)
-  }
-
-  /** The stream on which the leader sends outcomes has closed. */
-  leaderLost(id: ServerId): void {
-    this.#outbox.lost(id)
-    this.#legacy?.leaderLost(id)
   }
 
   receiveOutcomes({ session, results }: Pick<ForwardResp, 'session' | 'results'>): void {
@@ -505,7 +445,7 @@ export class Forwarder {
     this.#options.metrics.at(nowMs)
     for (const { id, outcome } of results) {
       if (session) this.#outbox.answered(session, id, outcome, nowMs)
-      else if (!this.#outbox.opened(id, outcome, nowMs)) this.#legacy?.answered(id, outcome)
+      else this.#outbox.opened(id, outcome, nowMs)
     }
     this.#outbox.noteProgress(nowMs)
     this.#noteAnswer()
@@ -525,21 +465,14 @@ export class Forwarder {
 
   /** A command has been applied here. */
   applied({ run }: StateMachine, reply: string, item: ItemReply | undefined, index: number): void {
-    if (item?.value) this.#legacy?.applied(index, item.value)
     if (run === null || run.session !== this.#outbox.session) return
     this.#outbox.applied(run.run, run.done, { kind: 'applied', reply, item, index })
     this.#noteAnswer()
     if (run.isNew) this.#outbox.beforeApply(run.run, run.done + 1)
   }
 
-  /** Answers the forwarded gets that were waiting for entries to be applied here. */
-  addValues(): void {
-    this.#legacy?.addValues()
-  }
-
   /** A snapshot has replaced entries that may have held forwarded writes. */
   snapshotInstalled({ sessions }: StateMachine): void {
-    this.addValues()
     this.#outbox.adopt(sessions)
     this.#noteAnswer()
   }

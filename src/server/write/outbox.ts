@@ -340,18 +340,14 @@ export class Outbox<T extends Outgoing> {
 
   // ---------------------------------------------------------------- outcomes
 
-  /** Handles the response to opening a session. Returns false if `id` is another request. */
-  opened(id: number, outcome: WriteOutcome, nowMs: number): boolean {
-    if (id !== this.#openId) return false
+  /** Handles the response to opening a session. */
+  opened(id: number, outcome: WriteOutcome, nowMs: number): void {
+    if (id !== this.#openId) return
     this.#openId = null
     this.#heard(nowMs)
-    if (outcome.kind !== 'applied' || outcome.reply !== 'OPEN') {
-      this.#retry(nowMs)
-      return true
-    }
+    if (outcome.kind !== 'applied' || outcome.reply !== 'OPEN') return this.#retry(nowMs)
     this.#setSession(outcome.index)
     this.#usedMs = nowMs
-    return true
   }
 
   #setSession(id: number | null): void {

@@ -1,6 +1,6 @@
 /**
  * The leader's admission control: decides whether a write is logged, waits or is refused. It checks
- * the members' versions, the shard's hash ranges, disk space and memory, and evicts to make room.
+ * the shard's hash ranges, disk space and memory, and evicts to make room.
  *
  * An eviction precedes its write, and stands even if that write is never applied: the leader may crash
  * in between, or defer a forwarded batch after evicting for its first commands. The retry finds the
@@ -10,10 +10,9 @@
 import type { Clock } from '../../io/io.ts'
 import { Loan } from '../../protocol/buffer-pool.ts'
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
-import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
-import { isCanonical, parseCommand, protocolFor } from '../../protocol/commands/commands.ts'
+import { isCanonical, parseCommand } from '../../protocol/commands/commands.ts'
 import { MOVED } from '../../protocol/commands/migration-lines.ts'
 import { EVICT_ALL, type RefusalName, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import {
@@ -45,12 +44,10 @@ import {
   lackOutcome,
   MOVED_OUTCOME,
   NOTHING_TO_EVICT,
-  WHY_OLDER,
   WHY_RECOVERING,
   WHY_UNAWARE,
   whyNotOpen,
 } from '../peers/refusals.ts'
-import { configProtocol, mayGroup } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, Pace } from '../raft/types.ts'
 import type { UnappliedKeys } from '../requests/unapplied.ts'
@@ -155,7 +152,6 @@ export class Proposer {
   /** The fast path for plain sets. Returns null if they need the checks of `propose`. */
   proposeSets(commands: Buffer, count: number, areFills: boolean): EntryId | null {
     const { raft, clocks, files } = this.#options
-    if (count > 1 && !mayGroup(raft.config)) return null
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
     if (
       this.#isThrottled(commands.length / count) ||
@@ -233,10 +229,6 @@ export class Proposer {
       this.#options.detached.refused(command)
       return { kind: 'notStored', why: this.#options.files.whyRefused }
     }
-    const spoken = configProtocol(this.#raft.config)
-    if (spoken < PROTOCOL && spoken < protocolFor(command)) {
-      return { kind: 'notStored', why: WHY_OLDER }
-    }
     if (verbAt(command) === '') return { kind: 'notStored', why: 'not a command' }
     if (isVoid(command)) return command
     if (isOpen(command)) {
@@ -249,8 +241,6 @@ export class Proposer {
       const hash = hashOfCommand(command)
       const hasMoved = hash !== null && !acceptsHash(shard, hash, epoch)
       const isFlush = hash === null
-      if (spoken < SINCE.shards && (hasMoved || isFlush))
-        return { kind: 'notStored', why: WHY_OLDER }
       // While shard 0 recovers, a flush could reuse a sequence number that other shards would skip.
       if (isFlush && shard.index === 0 && shard.moves?.isUnsure)
         return { kind: 'notStored', why: WHY_RECOVERING }
@@ -319,8 +309,7 @@ export class Proposer {
 
   /** The command that removes the old value of a refused `set`; null if that has to stay. */
   #inPlaceOf(command: Buffer, reason: RefusalName): Buffer | null {
-    const isKnown = configProtocol(this.#raft.config) >= SINCE.refusedSets
-    if (!isKnown || !hasVerb(command, 'set')) return null
+    if (!hasVerb(command, 'set')) return null
     const { key } = parseCommand(command)
     return this.#options.state.machine.items.isEvictableKey(key) ? refusedSet(key, reason) : null
   }
@@ -374,12 +363,10 @@ export class Proposer {
     if (bytes > conditions.itemLimitBytes) this.emptyCache()
   }
 
-  /** Like `evictAll`, unless that is unnecessary, has been proposed, or is not supported. */
+  /** Like `evictAll`, unless that is unnecessary, or has been proposed. */
   readonly emptyCache = (): void => {
-    const { raft, state } = this.#options
-    const isKnown = configProtocol(raft.config) >= SINCE.fullDisks
-    const hasAny = (state.machine.items.evictable?.bytes ?? 0) > 0
-    if (isKnown && hasAny && !this.#options.staleCache.isSuspected) this.evictAll()
+    const hasAny = (this.#options.state.machine.items.evictable?.bytes ?? 0) > 0
+    if (hasAny && !this.#options.staleCache.isSuspected) this.evictAll()
   }
 
   /** Whether these commands fit, whatever they replace. Frees memory for them if necessary. */

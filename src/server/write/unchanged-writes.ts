@@ -11,14 +11,8 @@
  * provisional replies to all writes.
  */
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
-import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hashOfCommand, hasKey } from '../../protocol/commands/command-shard.ts'
-import {
-  type Command,
-  commandsIn,
-  parseCommand,
-  protocolFor,
-} from '../../protocol/commands/commands.ts'
+import { type Command, commandsIn, parseCommand } from '../../protocol/commands/commands.ts'
 import { isFlushRange } from '../../protocol/commands/flush-lines.ts'
 import { refusalIn } from '../../protocol/commands/refused-sets.ts'
 import {
@@ -36,7 +30,6 @@ import { isExpired } from '../keystore/expiry.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
 import type { LogEntry } from '../log/record.ts'
-import { configProtocol } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import { WHY_OBSOLETE } from '../read/leader-reads.ts'
 import type { ReadPolicy } from '../read/read-policy.ts'
@@ -169,7 +162,7 @@ export class UnchangedWrites {
     if (policy.itemsFor(command.key) !== machine) return null
     const item = machine.look(command.key)
     const reply = replyOf(command, item)
-    if (reply === null || protocolFor(bytes) > configProtocol(machine.config)) return null
+    if (reply === null) return null
     if (once && !machine.sessions.mayGoUnrecorded(isChained ? { ...once, after: 0 } : once)) {
       return null
     }
@@ -179,11 +172,10 @@ export class UnchangedWrites {
   }
 
   #mayEvaluate(once: Once | null): boolean {
-    const { raft, unapplied, policy, proposals, state } = this.#options
+    const { raft, unapplied, policy, proposals } = this.#options
     if (raft.role === 'leader') return unapplied.isSettled && !raft.isTransferringLeadership
     // Only the leader knows whether a copy of a numbered write is in the log.
-    if (once || !policy.mayPin || !proposals.isIdle) return false
-    return configProtocol(state.machine.config) >= SINCE.followerFills
+    return !once && policy.mayPin && proposals.isIdle
   }
 
   /** Whether the command would find the same item, or none, if it were appended to the log now. */

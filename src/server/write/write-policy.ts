@@ -44,32 +44,19 @@ export interface DeliveryFacts {
   /** Whether an earlier write of the connection may have to be sent again. */
   readonly mustFollow: boolean
   readonly leader: 'self' | 'other' | null
-  /** Whether a member is too old for the command. */
-  readonly isTooNew: boolean
   /** Whether the command needs disk space, which the leader has just lacked. */
   readonly lacksDisk: boolean
-  /** Whether all members can deduplicate forwarded writes. */
-  readonly hasSessions: boolean
   readonly isOutboxFull: boolean
 }
 
 export type Delivery =
-  | 'propose'
-  | 'forward'
-  | 'forwardOnce'
-  | 'awaitEarlier'
-  | 'awaitLeader'
-  | 'awaitOutbox'
-  | 'refuseTooNew'
-  | 'refuseNoDisk'
+  'propose' | 'forward' | 'awaitEarlier' | 'awaitLeader' | 'awaitOutbox' | 'refuseNoDisk'
 
 export function deliveryOf(facts: DeliveryFacts): Delivery {
   if (facts.mustFollow) return 'awaitEarlier'
   if (facts.leader === 'self') return 'propose'
   if (facts.leader === null) return 'awaitLeader'
-  if (facts.isTooNew) return 'refuseTooNew'
   if (facts.lacksDisk) return 'refuseNoDisk'
-  if (!facts.hasSessions) return 'forwardOnce'
   return facts.isOutboxFull ? 'awaitOutbox' : 'forward'
 }
 

@@ -6,6 +6,11 @@ import { ROOT, run } from './files.ts'
 
 const SOURCES = ['bin', 'src', 'package.json', 'tsconfig.json', 'tsconfig.build.json']
 
+/** The only release beside which this version runs. */
+export const PREVIOUS_RELEASE = '40a1296'
+/** The release before that, which this version refuses. */
+export const REFUSED_RELEASE = '9317801'
+
 /** @returns the directory of the build, or the one that the variable `RELEASE` names. */
 export async function buildRelease(commit: string): Promise<string> {
   if (process.env.RELEASE) return process.env.RELEASE

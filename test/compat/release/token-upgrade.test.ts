@@ -1,4 +1,4 @@
-/** Token clusters in which machines of a release meet machines of this version. */
+/** Token clusters in which machines of the previous release meet machines of this version. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { beforeEach, expect, test } from 'vitest'
@@ -10,7 +10,7 @@ import { stopAfterTest } from '../../support/fixtures.ts'
 import { flush, keysOf, missingItems, storeItems, withClient } from '../../support/items.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { TestTokenCluster, tokenOf } from '../../support/token-cluster.ts'
-import { buildRelease } from './build.ts'
+import { buildRelease, PREVIOUS_RELEASE } from './build.ts'
 import { HistoryWithErrors, markFirstStaleItems } from './history-with-errors.ts'
 
 const TEST_MS = 180_000
@@ -18,15 +18,15 @@ const READY_MS = 60_000
 const SETTINGS = ['--keep', 'session:', '--cache-mode', '--when-full', 'evict']
 /** How many hits, and how many writes, each machine answers at each stage of an upgrade. */
 const ANSWER_COUNT = 30
-const UPGRADED = `every server speaks protocol ${PROTOCOL}`
+const UPGRADED = `the cluster uses peer protocol ${PROTOCOL}`
 
 let cluster: TestTokenCluster
 beforeEach(() => {
   cluster = stopAfterTest(new TestTokenCluster())
 })
 
-async function addReleased(release = '4312e6b'): Promise<ServerProcess> {
-  return cluster.addServer(placeOf(await buildRelease(release)))
+async function addReleased(): Promise<ServerProcess> {
+  return cluster.addServer(placeOf(await buildRelease(PREVIOUS_RELEASE)))
 }
 
 /** @returns the sessions that the first machine had before the others joined. */
@@ -85,22 +85,12 @@ async function awaitTraffic({ entries }: HistoryWithErrors): Promise<void> {
   }
 }
 
-test.each([
-  ['4312e6b', 14],
-  ['fa9f6ed', 16],
-  ['9317801', 17],
-  ['40a1296', 18],
-])(
-  'a token cluster of release %s upgrades under load, and refuses and loses nothing',
-  async (release, protocol) => {
-    const machines = [
-      await addReleased(release),
-      await addReleased(release),
-      await addReleased(release),
-    ] as const
+test(
+  'a token cluster of the previous release upgrades under load, and refuses and loses nothing',
+  async () => {
+    const machines = [await addReleased(), await addReleased(), await addReleased()] as const
     const sessions = await form(machines[0])
     const token = readFileSync(tokenOf(machines[0]))
-    const logged = cluster.log.length
     for (const machine of machines) {
       const others = machines.filter((other) => other !== machine)
       let isUpgrading = true
@@ -112,8 +102,7 @@ test.each([
       })
       await Promise.all([upgraded, write()])
     }
-    if (protocol === PROTOCOL) expect(cluster.log.slice(logged)).not.toContain(UPGRADED)
-    else await eventually('the new protocol', () => cluster.log.includes(UPGRADED))
+    await eventually('the new protocol', () => cluster.log.includes(UPGRADED))
     // The release has written this token.
     const joining = await cluster.addServer()
     writeFileSync(tokenOf(joining), token)
@@ -126,7 +115,7 @@ test.each([
 )
 
 test(
-  'a machine of this version joins a token cluster of release 4312e6b, whose leader then leaves',
+  'a machine of this version joins a token cluster of the previous release, whose leader then leaves',
   async () => {
     const [first, second] = [await addReleased(), await addReleased()]
     const joining = await cluster.addServer()
@@ -144,9 +133,9 @@ test(
 )
 
 test(
-  'a token cluster of release ceb7893 with leases can roll back, and grants none to followers, until all are upgraded',
+  'a token cluster of the previous release with leases can roll back until all are upgraded',
   async () => {
-    const release = placeOf(await buildRelease('ceb7893'))
+    const release = placeOf(await buildRelease(PREVIOUS_RELEASE))
     cluster.hasMetrics = true
     const last = await cluster.addServer(release)
     const others = [await cluster.addServer(release), await cluster.addServer(release)]
@@ -159,11 +148,6 @@ test(
     const installWhileMixed = async (machine: ServerProcess, build: Place) => {
       await install(machine, build)
       await awaitTraffic(history)
-      for (const each of cluster.servers) {
-        const leased = expect(leasedFollowerReads(each))
-        if (each.place === release) await leased.rejects.toThrow('does not report')
-        else await leased.resolves.toBe(0)
-      }
       expect(cluster.log).not.toContain(UPGRADED)
     }
     try {

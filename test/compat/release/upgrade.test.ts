@@ -1,28 +1,27 @@
 /**
- * Rolling upgrades from each release under load, as docs/guides/maintain.md describes them. A release
+ * Rolling upgrades from the previous release under load, as docs/guides/maintain.md describes them. It
  * is built from the Git history, unless `RELEASE` names a built checkout or an installed package:
  *
- *     RELEASE=DIR npx vitest run test/compat/release/upgrade -t 8ffca87
+ *     RELEASE=DIR npx vitest run test/compat/release/upgrade -t 'previous release'
  */
 
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { type Client, connect } from '../../../src/client/client.ts'
+import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { byKey } from '../../simulation/harness/linearizability/search.ts'
 import { Clients, readAll } from '../../stress/torture/clients.ts'
 import { addKey } from '../../support/auth/guarded-cluster.ts'
-import { type ServerProcess, TestCluster } from '../../support/cluster.ts'
+import { LOOPBACK, type ServerProcess, TestCluster } from '../../support/cluster.ts'
 import { eventually } from '../../support/eventually.ts'
 import { prepareStandalone, startStandalone, stopAfterTest } from '../../support/fixtures.ts'
 import { keysOf, missingItems, storeItems } from '../../support/items.ts'
-import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { placeOf } from '../../support/other-build.ts'
 import { commandPath } from '../../support/processes.ts'
 import { runCli } from '../../support/run-cli.ts'
-import { sampleOf } from '../../support/sample.ts'
 import { TextClient } from '../../support/text-client.ts'
-import { buildRelease } from './build.ts'
+import { buildRelease, PREVIOUS_RELEASE } from './build.ts'
 import { run } from './files.ts'
 import { HistoryWithErrors, markFirstStaleItems } from './history-with-errors.ts'
 
@@ -33,17 +32,17 @@ const PEACE_MS = 1_000
 const SETTLE_MS = 7_000
 /** Small ones: the log is cut soon, so that a new server needs a snapshot. */
 const SEGMENT_BYTES = 65_536
+const UPGRADED = `the cluster uses peer protocol ${PROTOCOL}`
 const LARGE_VALUE = 'x'.repeat(1_500_000)
 
 let cluster: TestCluster
 
 /** Of the release; what is started once its `command` is empty is this version. */
 async function launchRelease(
-  commit: string,
   shards: number,
   ...flags: readonly string[]
 ): Promise<{ command: string[] }> {
-  const release = placeOf(await buildRelease(commit))
+  const release = placeOf(await buildRelease(PREVIOUS_RELEASE))
   const place = { ...release, command: [...release.command] }
   const servers = Array.from({ length: 3 * shards }, () => place)
   cluster = stopAfterTest(await TestCluster.launch({ balancer: place, servers, shards }, ...flags))
@@ -52,50 +51,27 @@ async function launchRelease(
 }
 
 /** Load balancer first, then one server after the other, each stopped in order. */
-async function replaceAll(onReplaced = () => delay(PEACE_MS)): Promise<void> {
+async function replaceAll(): Promise<void> {
   await cluster.killBalancer('SIGTERM')
   cluster.startBalancer()
   await cluster.ready(READY_MS)
   for (const server of cluster.servers) {
-    await onReplaced()
+    await delay(PEACE_MS)
     await cluster.killServer(server, 'SIGTERM')
     cluster.startServer(server)
     await cluster.ready(READY_MS)
   }
-  await onReplaced()
+  await delay(PEACE_MS)
 }
 
-const UPGRADES: [commit: string, shards: number, how: string][] = [
-  ['e9968e6', 1, 'with'],
-  ['8ffca87', 1, 'without'],
-  ['d31fd55', 2, 'without'],
-  ['5ed72ac', 1, 'without'],
-  ['a38a0b3', 1, 'without'],
-  ['4312e6b', 1, 'without'],
-  ['ceb7893', 1, 'without'],
-  ['fa9f6ed', 1, 'without'],
-  ['9317801', 1, 'without'],
-  ['40a1296', 1, 'without'],
-]
-/** The same releases in their other layout. */
-const LONG_UPGRADES: typeof UPGRADES = [
-  ['e9968e6', 1, 'without'],
-  ['8ffca87', 2, 'without'],
-  ['d31fd55', 1, 'without'],
-  ['5ed72ac', 2, 'without'],
-  ['a38a0b3', 2, 'without'],
-  ['4312e6b', 2, 'without'],
-  ['ceb7893', 2, 'without'],
-  ['fa9f6ed', 2, 'without'],
-  ['9317801', 2, 'without'],
-  ['40a1296', 2, 'without'],
-]
-if (HAS_LONG_TESTS) UPGRADES.push(...sampleOf(LONG_UPGRADES))
-
-test.each(UPGRADES)(
-  'release %s with %i shard(s) upgrades %s a cluster key, under load, and loses nothing',
-  async (commit, shards, how) => {
-    const { command } = await launchRelease(commit, shards, '--segment-bytes', `${SEGMENT_BYTES}`)
+test.each([
+  [1, 'with'],
+  [1, 'without'],
+  [2, 'without'],
+])(
+  'the previous release with %i shard(s) upgrades %s a cluster key, under load, and loses nothing',
+  async (shards, how) => {
+    const { command } = await launchRelease(shards, '--segment-bytes', `${SEGMENT_BYTES}`)
     await markFirstStaleItems((await cluster.leader()).cport)
     const history = new HistoryWithErrors()
     const clients = new Clients([...cluster.servers], history)
@@ -110,6 +86,7 @@ test.each(UPGRADES)(
     }
     await replaceAll()
     expect((await cluster.status()).gate?.acceptsPlain).toBe(how === 'without')
+    await eventually('the new protocol', () => cluster.log.split(UPGRADED).length > shards)
     await clients.stop()
     // A server that is stopped in order ends its connections, and nobody is refused anything.
     console.log('in place of an answer:', history.errors)
@@ -140,24 +117,8 @@ test.each(UPGRADES)(
   300_000,
 )
 
-test('an update keeps the flags and expiry of an item, whichever servers run release e9968e6', async () => {
-  const { command } = await launchRelease('e9968e6', 1)
-  command.length = 0
-  await replaceAll(async () => {
-    for (const { cport } of cluster.servers) {
-      const library = await connect({ servers: [`127.0.0.1:${cport}`] })
-      await library.set('k', '1', { expiresInS: 1_000, flags: 7 })
-      await library.update('k', (value) => `${value}2`)
-      await library.close()
-      const client = await TextClient.connect(cport)
-      expect(await client?.request('mg k s f t\r\n')).toMatch(/^HD s2 f7 t(1000|99\d)$/)
-      client?.close()
-    }
-  })
-}, 120_000)
-
-test('clients of release d31fd55 and of this version share a lock', async () => {
-  const library = join(await buildRelease('d31fd55'), 'dist', 'src', 'client', 'client.js')
+test('clients of the previous release and of this version share a lock', async () => {
+  const library = join(await buildRelease(PREVIOUS_RELEASE), 'dist', 'src', 'client', 'client.js')
   const release: { connect: typeof connect } = await import(library)
   const server = await startStandalone()
   const tokens: bigint[] = []
@@ -178,6 +139,27 @@ test('clients of release d31fd55 and of this version share a lock', async () => 
   expect(Number(await clients[0]?.get('count'))).toBe(8 * clients.length)
   expect(tokens).toEqual(tokens.toSorted((a, b) => Number(a - b)))
 })
+
+test('a cluster reshards while its servers run both releases', async () => {
+  const { command } = await launchRelease(1)
+  cluster.startServer(await cluster.addServer({ ...LOOPBACK, command: [...command] }))
+  await cluster.ready(READY_MS)
+  for (const server of cluster.servers.slice(0, 2)) {
+    await cluster.killServer(server, 'SIGTERM')
+    server.place = LOOPBACK
+    cluster.startServer(server)
+    await cluster.ready(READY_MS)
+  }
+  const keys = keysOf('key:', 1_000)
+  await storeItems((await cluster.leader()).cport, keys)
+  for (const count of [2, 1]) {
+    await runCli('store', ['shards', `${count}`, '--lbport', `${cluster.lbcport}`])
+    const hasAll = async ({ cport }: ServerProcess) =>
+      (await missingItems(cport, keys)).length === 0
+    for (const server of cluster.servers)
+      await eventually('all items', () => hasAll(server), READY_MS)
+  }
+}, 300_000)
 
 test.each([
   ['extended', ['session:', 'cart:']],

@@ -1,7 +1,6 @@
 /** Cache mode in a simulated cluster: early fills, and flushes that spare the kept keys. */
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { hashOf } from '../../../src/protocol/key-hash.ts'
 import { EvictionUpkeep } from '../../../src/server/cache/eviction/upkeep.ts'
 import { Evictable } from '../../../src/server/keystore/evictable.ts'
@@ -18,7 +17,6 @@ import {
   store,
 } from '../harness/clusters/cache-mode.ts'
 import { leaderOf as leaderOfShard, reshard } from '../harness/clusters/resharding.ts'
-import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { clientOf, within } from '../harness/clusters/with-library.ts'
 import { Scenario, set } from '../harness/clusters/with-proxy.ts'
 
@@ -39,13 +37,6 @@ describe('the setting', () => {
     await configure(cluster, 'eviction evict all')
     expect(await configure(cluster, 'cache-mode on')).toBe('done on')
     expect(await configure(cluster, 'eviction evict none')).toMatch(/^refused .*cache-mode off/)
-  })
-
-  test('is refused while a member is older, and a flush of all items still works', async () => {
-    const cluster = await new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 }).ready(1_000)
-    await configure(cluster, 'eviction evict all')
-    expect(await configure(cluster, 'cache-mode on')).toMatch(/^refused /)
-    expect(await cluster.ask('flush_all 0 all\r\n')).toBe('OK\r\n')
   })
 })
 
@@ -222,7 +213,12 @@ describe('a flush', () => {
   const sessions = keys('session:', 200)
   const pages = keys('page:', 3_000)
   /** They flush in steps. */
-  const withOlderMembers = () => started(1, 3, {}, SINCE.flushesAtOnce - 1)
+  const withShards = () => started(2)
+  const countOf = ({ cluster }: Scenario) =>
+    [0, 1].reduce(
+      (sum, shard) => sum + (cluster.leaderOf(shard)?.replica?.machine.items.count ?? 1),
+      0,
+    )
   const lastIndexOf = (scenario: Scenario) => leaderOf(scenario).replica?.raft.log.lastIndex ?? 0
 
   test.each([0, 1])('with a delay of %d s needs no steps without shards', async (delayS) => {
@@ -251,8 +247,8 @@ describe('a flush', () => {
     },
   )
 
-  test('takes steps beside older members', async () => {
-    const scenario = await withOlderMembers()
+  test('takes steps with shards', async () => {
+    const scenario = await withShards()
     await store(scenario, pages)
     const indexBefore = lastIndexOf(scenario)
     expect(await scenario.connect().ask('flush_all\r\n')).toBe('OK\r\n')
@@ -336,19 +332,8 @@ describe('a flush', () => {
     expect([await hits(scenario, sessions), await hits(scenario, carts)]).toEqual([0, 200])
   })
 
-  test('needs no upgrade of a new shard after its first keys', async () => {
-    const scenario = await started(1, 6)
-    const { cluster } = scenario
-    await store(scenario, pages)
-    leaderOf(scenario).server?.admin.reshard(2)
-    const configOfNew = () => leaderOfShard(cluster, 1)?.replica?.raft.config
-    const hasKeys = () => Boolean(configOfNew()?.shard?.moves?.ranges.length)
-    await cluster.world.runFor(30_000, hasKeys)
-    expect(configOfNew()?.protocol).toBeGreaterThanOrEqual(SINCE.cacheMode)
-  })
-
   test('that takes long does not hold up the other clients of a proxy', async () => {
-    const scenario = await withOlderMembers()
+    const scenario = await withShards()
     await store(scenario, keys('page:', 40_000))
     const [flusher, other] = [scenario.connect(), scenario.connect()]
     await other.ask(set('session:1', 'v'))
@@ -358,11 +343,11 @@ describe('a flush', () => {
     expect(await other.ask(set('session:1', 'v'))).toBe('STORED\r\n')
     expect(flusher.text).toBe('')
     expect(await flusher.reply()).toBe('OK\r\n')
-    expect(leaderOf(scenario).replica?.machine.items.count).toBe(1)
+    expect(countOf(scenario)).toBe(1)
   })
 
   test('that outlasts the request timeout is awaited by the proxy and the library', async () => {
-    const scenario = await withOlderMembers()
+    const scenario = await withShards()
     const { cluster } = scenario
     const library = await clientOf(cluster, 'program')
     const flushes = [
@@ -376,12 +361,12 @@ describe('a flush', () => {
       const startMs = cluster.world.nowMs
       await flush()
       expect(cluster.world.nowMs - startMs).toBeGreaterThan(5_000)
-      expect(leaderOf(scenario).replica?.machine.items.count).toBe(0)
+      expect(countOf(scenario)).toBe(0)
     }
   })
 
   test('with a delay that keeps failing is repeated with growing pauses', async () => {
-    const scenario = await withOlderMembers()
+    const scenario = await withShards()
     const replica = leaderOf(scenario).replica as Replica
     const completion = vi.spyOn(replica, 'proposeInternal').mockReturnValue(false)
     await scenario.cluster.ask('flush_all 1\r\n')

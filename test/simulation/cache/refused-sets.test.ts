@@ -12,10 +12,8 @@ import {
   started,
   store,
 } from '../harness/clusters/cache-mode.ts'
-import { CLIENT_PORT } from '../harness/clusters/processes.ts'
-import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { clientOf, within } from '../harness/clusters/with-library.ts'
-import { Scenario, set } from '../harness/clusters/with-proxy.ts'
+import { type Scenario, set } from '../harness/clusters/with-proxy.ts'
 
 const TOO_LARGE = 'SERVER_ERROR object too large for cache\r\n'
 const LONG = 'x'.repeat(2_000)
@@ -108,21 +106,4 @@ test('a value for which the kept items leave no memory', async () => {
     }
     expect([await hits(scenario, ['page']), await hits(scenario, ['session:1'])]).toEqual([0, 1])
   }
-})
-
-test('while a member is older, the value is refused as before', async () => {
-  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 12 })
-  const scenario = await new Scenario(cluster).ready()
-  await configure(cluster, 'eviction evict all')
-  await configure(cluster, 'item-size-max 1024')
-  await store(scenario, ['page'])
-  let forwarded = ''
-  cluster.network.onSent = (bytes, { port }) => {
-    if (port !== CLIENT_PORT) forwarded += Buffer.from(bytes).toString('latin1')
-  }
-  for (const to of [...cluster.servers, undefined]) {
-    expect(await scenario.connect(to).ask(set('page', LONG))).toBe(TOO_LARGE)
-  }
-  expect(forwarded).not.toContain('too_large')
-  expect(await hits(scenario, ['page'])).toBe(1)
 })

@@ -82,16 +82,8 @@ test('a busy follower recovers when the leader loses a batch on an open connecti
 })
 
 /** So many clients of one follower write without a pause. @returns how many sets were made in 20 s. */
-async function setsMade(
-  settings: object,
-  clients: number,
-  bytes: number,
-  mbit: number,
-  syncMs = 0,
-) {
-  const cluster = await new SmallCluster(() => {}, { requestTimeoutMs: 5_000, ...settings }).ready(
-    3_000,
-  )
+async function setsMade(clients: number, bytes: number, mbit: number, syncMs = 0) {
+  const cluster = await new SmallCluster(() => {}, { requestTimeoutMs: 5_000 }).ready(3_000)
   const { network } = cluster
   for (const host of cluster.hosts) {
     network.thinTo.set(host.name, (mbit * 1_000) / 8)
@@ -106,12 +98,12 @@ async function setsMade(
 }
 
 longTest.each([[8, 1_000_000, 100, 0]])(
-  '%d clients writing %d bytes at %d Mbit/s, with syncs of %d ms, are as fast as without sessions',
+  '%d clients writing %d bytes at %d Mbit/s, with syncs of %d ms, use most of the link',
   async (...load) => {
-    const before = await setsMade({ oldRatio: 1, oldProtocol: 6 }, ...load)
-    const now = await setsMade({}, ...load)
-    expect(now.unknown).toBeLessThanOrEqual(before.unknown)
-    expect(now.applied).toBeGreaterThan(0.8 * before.applied)
+    const [, bytes, mbit] = load
+    const { unknown, applied } = await setsMade(...load)
+    expect(unknown).toBe(0)
+    expect(applied).toBeGreaterThan((0.8 * 20 * mbit * 1e6) / 8 / bytes)
   },
 )
 

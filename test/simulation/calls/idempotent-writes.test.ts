@@ -46,7 +46,7 @@ test('a write with a long timeout waits until there is a majority again', async 
 })
 
 test('after an upgrade writes are sent again when a server dies', async () => {
-  const cluster = await started({ oldRatio: 1, oldProtocol: 6 })
+  const cluster = await started({ oldRatio: 1 })
   const client = await clientOf(cluster, 'c', { timeoutMs: 30_000 })
   await within(cluster, 5_000, client.set('k', '0'))
   for (const server of cluster.servers) {

@@ -41,7 +41,7 @@ function planOf(seed: number): LibraryPlan {
       }),
     settings: {
       segmentBytes: seed % 2 === 0 ? 4_000 : 1_000_000,
-      ...(isOld ? { oldRatio: 0.5, oldProtocol: 6 } : {}),
+      ...(isOld ? { oldRatio: 0.5 } : {}),
     },
   }
 }

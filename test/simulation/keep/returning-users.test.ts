@@ -186,29 +186,6 @@ describe('with a load balancer', () => {
     await expectLoggedIn()
   })
 
-  test('a member of protocol 14 is sent nothing new, and learns after its upgrade', async () => {
-    const cluster = new SmallCluster(() => {}, { limits: LIMITS })
-    const old = cluster.servers[2] as ServerProcess
-    old.overrides = { protocol: 14 }
-    const receivers = new Set<string>()
-    cluster.network.onSent = (bytes, to) => {
-      if (Buffer.from(bytes).includes('"type":"uses')) receivers.add(to.host)
-    }
-    const { users, elect, expectLoggedIn } = siteOf(cluster, cluster.servers)
-    await cluster.settle()
-    for (const request of RECOMMENDED) await configure(cluster, request)
-    await cluster.pass(SPREAD_MS)
-    old.kill(DOWN_MS)
-    await cluster.pass(3_000)
-    await users.logIn()
-    expect([...receivers].sort()).toEqual(['s1', 's2'])
-    old.overrides = {}
-    old.startAfter(0)
-    await cluster.pass(SPREAD_MS)
-    await elect(old)
-    await expectLoggedIn()
-  })
-
   test('many items are learned and saved at once, and then cost little traffic', async () => {
     const scenario = await started(1, 3, { limits: { ...LIMITS, memoryBytes: 64 * MIB } })
     const { cluster } = scenario

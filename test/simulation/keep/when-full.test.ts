@@ -3,7 +3,6 @@ import { MIB } from '../../../src/protocol/bytes.ts'
 import { totalOf } from '../../../src/server/keystore/merged-items.ts'
 import { configure, followerOf, keys, leaderOf, started } from '../harness/clusters/cache-mode.ts'
 import type { ServerProcess } from '../harness/clusters/processes.ts'
-import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { startVolatile } from '../harness/clusters/volatile-server.ts'
 import { type Scenario, set } from '../harness/clusters/with-proxy.ts'
 import { cleanResult } from '../harness/runs/clean-results.ts'
@@ -283,14 +282,6 @@ describe('a volatile cache whose disk stalls', () => {
     release()
     expect(await reader.reply()).toBe('EN\r\n')
   })
-})
-
-test('when-full evict is refused while a member is older', async () => {
-  const cluster = new SmallCluster(({ servers }) =>
-    Object.assign(servers[2] ?? {}, { overrides: { protocol: 13 } }),
-  )
-  await cluster.settle()
-  expect(await configure(cluster, 'when-full evict')).toMatch(/^refused/)
 })
 
 test.each([

@@ -73,12 +73,6 @@ describe.each(Object.entries(READERS))('a read through the %s', (name, createRea
     expect(new Set(await tripsOf(scenario, read))).toEqual(new Set([1]))
   })
 
-  test('takes two round trips while a server is too old', async () => {
-    const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 })
-    const [scenario, read] = await warmed(cluster)
-    expect(new Set(await tripsOf(scenario, read))).toEqual(new Set([2]))
-  })
-
   test.each([0, 1])('is delayed at most once when follower %d hangs', async (at) => {
     const [scenario, read] = await warmed()
     followersOf(scenario)[at]?.host.pause()

@@ -4,10 +4,8 @@ import { shardOfKey } from '../../../src/protocol/cluster/shard-map.ts'
 import { readerOf } from '../../../src/server/read/reads.ts'
 import { Destinations } from '../../../src/server/shards/routing/destinations.ts'
 import type { ShardRouter } from '../../../src/server/shards/shards.ts'
-import { longTest } from '../../support/long.ts'
 import type { ServerProcess } from '../harness/clusters/processes.ts'
 import { clusterOf, Keys, leaderOf, reshard } from '../harness/clusters/resharding.ts'
-import { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import { clientOf, within } from '../harness/clusters/with-library.ts'
 
 test('a request that names its plan undoes neither a cancel nor a later plan', async () => {
@@ -21,16 +19,6 @@ test('a request that names its plan undoes neither a cancel nor a later plan', a
   expect(await ask('2 1')).toMatch(/^refused resharding was cancelled/)
   expect(await ask('2')).toBe('waiting the resharding plan is being committed\r\nend\r\n')
   expect(await ask(`stop ${stop}`)).toMatch(/^refused another command has requested 2 shard/)
-})
-
-longTest('a plan with several ranges per shard waits until every shard is upgraded', async () => {
-  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 10 }, 1, 2, 6)
-  await cluster.pass(7_000)
-  for (const server of cluster.servers) if (server.shard === 0) server.upgrade()
-  await cluster.pass(4_000)
-  expect(await reshard(cluster, 3, 1)).toContain('until every server of shard 1 runs this version')
-  for (const server of cluster.servers) if (server.shard === 1) server.upgrade()
-  expect(await reshard(cluster, 3)).toBe('done')
 })
 
 test('key lists and barriers wait at the servers of a shard that ends', async () => {

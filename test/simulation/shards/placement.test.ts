@@ -167,7 +167,7 @@ test.each([
 })
 
 test('shards of an older version and of this one work together, and are then upgraded', async () => {
-  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 10 }, 1, 2, 6)
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1 }, 1, 2, 6)
   await untilFair(cluster, 2)
   const keys = new Keys(cluster, 20)
   for (const server of cluster.servers) {
@@ -182,7 +182,7 @@ test('shards of an older version and of this one work together, and are then upg
 })
 
 test('a new shard admits older servers, even if an upgraded server bootstraps it', async () => {
-  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 }, 1, 1, 4)
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1 }, 1, 1, 4)
   await untilFair(cluster, 1)
   expect(await reshard(cluster, 2, 0.1)).toContain('plan')
   for (let ms = 0; ms < 10_000 && !cluster.servers.some(({ shard }) => shard === 1); ms++) {
@@ -194,7 +194,7 @@ test('a new shard admits older servers, even if an upgraded server bootstraps it
 })
 
 test('an older server does not move to a shard that is already upgraded', async () => {
-  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 11 }, 1, 2, 6)
+  const cluster = new SmallCluster(() => {}, { oldRatio: 1 }, 1, 2, 6)
   await untilFair(cluster, 2)
   for (const server of cluster.servers) if (server.shard === 1) server.upgrade()
   await cluster.pass(5_000)

@@ -1,6 +1,5 @@
 /** What the leases of followers gain and cost. The seeds of the preset `holders` check their safety. */
 import { expect, test } from 'vitest'
-import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { holdsLease } from '../harness/checks/holders.ts'
 import { SETTINGS } from '../harness/clusters/small-cluster.ts'
 import type { Machine } from '../harness/clusters/token-machine.ts'
@@ -154,20 +153,4 @@ test('a leadership transfer does not wait for the end of a lease that it can rec
   await site.until(() => leader.replica?.raft.isTransferringLeadership === true)
   await cluster.pass(40)
   expect(site.leader ?? leader).not.toBe(leader)
-})
-
-test('grants begin once the last member is upgraded', async () => {
-  const { site, holder } = await start(3, (machine) => {
-    machine.olderProtocol = SINCE.followerLeases - 1
-  })
-  for (const machine of [holder, ...site.machines.filter((each) => each !== holder)]) {
-    await site.cluster.ask(GET, holder, 'END\r\n')
-    expect(holdsLease(holder)).toBe(false)
-    machine.olderProtocol = undefined
-    machine.stopCleanly(100)
-    await site.cluster.pass(3_000)
-  }
-  const follower = site.followers[0] as Machine
-  await site.cluster.ask(GET, follower, 'END\r\n')
-  expect(holdsLease(follower)).toBe(true)
 })

@@ -1,8 +1,10 @@
 /** A join tells a firewall from a member that misses deadlines. */
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { ClusterKeys } from '../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../src/io/io.ts'
+import { OLDEST_PEER_PROTOCOL, UPGRADE_ADVICE } from '../../../src/protocol/cluster/versions.ts'
 import { checkJoin } from '../../../src/server/discovery/token/join-checks.ts'
+import { SelfReport } from '../../../src/server/lifecycle/self-report.ts'
 import { Host } from '../harness/environment/host.ts'
 import { ScriptedSite } from './scripted-site.ts'
 
@@ -55,4 +57,19 @@ test('a join does not blame only the firewall for a member that has just stopped
   const follower = machines.findLast((machine) => machine !== leader)
   follower?.losePower({ contents: 'lose', names: 'lose' }, 20_000)
   expect(await outcomeOfJoin(site, io)).toMatch(/try again if that member is restarting/)
+})
+
+test('a join to a cluster that is too old names both ways forward', async () => {
+  const site = new ScriptedSite()
+  await site.start(1)
+  const { cluster } = site
+  await cluster.pass(3_000)
+  const facts = SelfReport.prototype.forJoiners
+  const older = vi.spyOn(SelfReport.prototype, 'forJoiners')
+  older.mockImplementation(function (this: SelfReport) {
+    return { ...facts.call(this), protocol: OLDEST_PEER_PROTOCOL - 1 }
+  })
+  onTestFinished(() => older.mockRestore())
+  const io = new Host(cluster.world, cluster.network, 'joiner').boot()
+  expect(await outcomeOfJoin(site, io)).toContain(UPGRADE_ADVICE)
 })

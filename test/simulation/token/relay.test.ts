@@ -5,7 +5,6 @@ import { describeTolerance } from '../../../src/admin/machines.ts'
 import { observe } from '../../../src/admin/observe.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
 import { connect } from '../../../src/client/client.ts'
-import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { OPCODE } from '../../../src/protocol/memcached/binary-replies.ts'
 import type { ServerOptions } from '../../../src/server/options.ts'
 import { usersOf } from '../../support/auth/users.ts'
@@ -269,18 +268,6 @@ describe('a loading member', () => {
     member.memberOptions = { followsFailure: true }
     await restartSlowly()
     expect(await say('version\r\n')).toBe('')
-  })
-
-  test('keeps its port closed beside members that are too old', async () => {
-    site.prepare = (machine) => {
-      machine.olderProtocol = SINCE.relay - 1
-    }
-    await grow(3)
-    member.olderProtocol = undefined
-    await restartSlowly()
-    expect(await say('version\r\n')).toBe('')
-    await finishLoading()
-    expect(await say('get session\r\n')).toBe(SESSION)
   })
 
   test('fails requests in time once the others have lost their majority', async () => {

@@ -70,7 +70,7 @@ async function fuzzCluster(seed: number, count: number, inputs: string[]): Promi
     JSON.stringify(cluster.servers.map(({ replica }) => [replica?.raft.term, replica?.raft.config]))
   const before = stateOf()
 
-  cluster.network.olderHosts.add('fuzzer') // its datagrams may have any size
+  cluster.network.unlimitedHosts.add('fuzzer')
   const io = new Host(cluster.world, cluster.network, 'fuzzer').boot()
   const transport = new PeerTransport(io, QUIET, who === 'member with a key' ? KEYS : undefined)
   const socket = await transport.bindDatagrams({ host: 'fuzzer', port: 1 }, (answer) => {

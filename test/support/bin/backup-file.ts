@@ -19,7 +19,6 @@ export type Row = readonly [
 
 export function backupFile(rows: readonly Row[], more: Partial<KeystoreHeader> = {}): Buffer {
   const header: KeystoreHeader = {
-    format: 3,
     clusterId: 'c1',
     group: 0,
     index: 5,

@@ -11,6 +11,7 @@ import {
   decodeToBalancer,
   decodeToServer,
   encodeDatagram,
+  expandAck,
   type Report,
   type ToBalancer,
   type ToServer,
@@ -137,9 +138,11 @@ export class BalancerHost {
   }
 
   receive(bytes: Buffer, from: Address): void {
-    const message = decodeToBalancer(bytes)
-    if (!message || message.type === 'lbAck') throw new Error(`not understood: ${bytes}`)
-    if (this.#isRunning) {
+    const decoded = decodeToBalancer(bytes)
+    if (!decoded) throw new Error(`not understood: ${bytes}`)
+    const known = this.#coordinator.registry.get(decoded.server.id)?.report
+    const message = decoded.type === 'lbAck' ? expandAck(decoded, known) : decoded
+    if (message && this.#isRunning) {
       this.#perform(this.#coordinator.receive(this.#network.nowMs, message, from))
     }
   }

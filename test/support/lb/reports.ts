@@ -1,5 +1,7 @@
 /** What servers report to a load balancer. */
+
 import { encodeDatagram, type Report } from '../../../src/protocol/cluster/balancer.ts'
+import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 
 /** The report of a server that has no data. */
 export function emptyReport(id: string, host = id, cport = 7001, sport = 6001): Report {
@@ -19,6 +21,7 @@ export function emptyReport(id: string, host = id, cport = 7001, sport = 6001): 
     commitIndex: 0,
     appliedIndex: 0,
     requestCount: 0,
+    protocol: PROTOCOL,
   }
 }
 

@@ -145,8 +145,6 @@ export class Member {
   readonly replica: Replica
   readonly #sent: PeerMessage[]
   readonly #writer = new RecordWriter(CLUSTER)
-  /** Request IDs of the forwarded writes, by name. */
-  readonly #ids = new Map<string, number>()
 
   private constructor(machine: Machine, replica: Replica, sent: PeerMessage[]) {
     this.machine = machine
@@ -175,7 +173,7 @@ export class Member {
         self: { id: SELF, cip: SELF, cport: 7001, sip: SELF, sport: 6001 },
         requestTimeoutMs: REQUEST_TIMEOUT_MS,
         ...(limits ? { limits } : {}),
-        send: (message) => sent.push(message),
+        send: (message) => sent.push(message) > 0,
         onAnswered,
         onChange: () => {},
         onRelease: () => {},
@@ -195,14 +193,6 @@ export class Member {
     const found = this.#sent.filter(isAsked)
     this.#sent.splice(0, this.#sent.length, ...this.#sent.filter((message) => !isAsked(message)))
     return found
-  }
-
-  /** Writes forwarded since the last call: `<to> in term <term>: <write> <write> ...`. */
-  forwards(): string[] {
-    return this.sent('forward').map(({ to, term, requests }) => {
-      for (const { id, command } of requests) this.#ids.set(nameOf(command), id)
-      return `${to} in term ${term}: ${requests.map(({ command }) => nameOf(command)).join(' ')}`
-    })
   }
 
   /** The writes in its log, in order. */
@@ -229,14 +219,6 @@ export class Member {
 
   async hearLeader(from: string, term: number): Promise<void> {
     this.replica.receive({ type: 'heartbeat', from, to: SELF, term, commitIndex: 0, round: 0 })
-    await this.machine.advance()
-  }
-
-  /** Delivers the response to a forwarded write. */
-  async hearAnswer(from: string, name: string, outcome: WriteOutcome): Promise<void> {
-    const id = this.#ids.get(name)
-    if (id === undefined) throw new Error(`${name} was not forwarded`)
-    this.replica.receive({ type: 'forwardResp', from, to: SELF, results: [{ id, outcome }] })
     await this.machine.advance()
   }
 
@@ -285,8 +267,4 @@ export class Member {
 
 function commandOf(name: string): Buffer {
   return Buffer.from(`set ${name} 0 0 1\r\nx\r\n`)
-}
-
-function nameOf(command: Buffer): string {
-  return command.toString().split(' ')[1] ?? ''
 }

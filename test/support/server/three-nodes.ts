@@ -116,8 +116,8 @@ export class ThreeNodes {
         protocol: this.#protocolOf(id),
         protocolOf: (other) => this.#protocolOf(other),
         send: (message) => {
-          if (!this.nodes.has(message.to)) return null
-          return (message.to === this.stuck ? this.unsent : this.#messages).push(message)
+          if (!this.nodes.has(message.to)) return false
+          return (message.to === this.stuck ? this.unsent : this.#messages).push(message) > 0
         },
         isDrained: () => !this.unsent.some(({ from }) => from === id),
         onChange: () => {},

@@ -321,28 +321,6 @@ describe('DELETE and POST', () => {
     expect([failed.status, codeOf(failed.body)]).toEqual([409, 'notNumber'])
   })
 
-  test('append to a value that would get too long', async () => {
-    const put = await ask('PUT', path, { body: 'x'.repeat(ITEM_SIZE_MAX - 1) })
-    for (const headers of [{}, { 'If-Match': '*' }, { 'If-Match': put.headers.etag }]) {
-      const { status, body } = await ask('POST', `${path}?append`, { headers, body: 'xy' })
-      expect([status, JSON.parse(body).error]).toEqual([413, 'tooLarge'])
-    }
-    expect((await ask('POST', `${path}?append`, { body: 'x' })).status).toBe(204)
-  })
-
-  test('append to a value of another shard that would get too long', async () => {
-    await ask('PUT', path, { body: 'x'.repeat(ITEM_SIZE_MAX) })
-    const { store } = served
-    const view = { itemsFor: () => store.machine, failureOf: () => null }
-    const spies = [
-      vi.spyOn(store.localView, 'itemsFor').mockReturnValue(null),
-      vi.spyOn(store, 'barrier').mockImplementation((reader) => reader.done(null, view)),
-    ]
-    const appended = await ask('POST', `${path}?append`, { body: 'y' })
-    for (const spy of spies) spy.mockRestore()
-    expect([appended.status, codeOf(appended.body)]).toEqual([413, 'tooLarge'])
-  })
-
   test('append and prepend', async () => {
     expect((await ask('POST', `${path}?append`, { body: 'x' })).status).toBe(404)
     await ask('PUT', path, { body: 'b' })
@@ -414,7 +392,7 @@ test('a write whose parameter has two values is rejected', async () => {
   expect((await ask('PUT', `${path}?ttl=60&ttl=60`, { body: 'v' })).status).toBe(204)
 })
 
-describe('with every server upgraded, and eviction on', () => {
+describe('with a recorded protocol, and eviction on', () => {
   beforeAll(() => {
     const { machine } = served.store
     const eviction = { version: 1, evict: ['k'], keep: [] }
@@ -422,6 +400,16 @@ describe('with every server upgraded, and eviction on', () => {
     machine.apply(
       appliedEntry(machine.appliedIndex + 1, served.store.timeMs, 'config {}\r\n', config),
     )
+  })
+
+  test('append to a value that would get too long', async () => {
+    await ask('PUT', path, { body: 'x'.repeat(ITEM_SIZE_MAX - 1) })
+    const { etag } = (await ask('GET', path)).headers
+    for (const headers of [{}, { 'If-Match': '*' }, { 'If-Match': etag }]) {
+      const { status, body } = await ask('POST', `${path}?append`, { headers, body: 'xy' })
+      expect([status, JSON.parse(body).error]).toEqual([413, 'tooLarge'])
+    }
+    expect((await ask('POST', `${path}?append`, { body: 'x' })).status).toBe(204)
   })
 
   test('the reason for a failed append is that of its result, not of the local items', async () => {

@@ -59,6 +59,7 @@ test('a server without a cluster shows that it has no leader', async () => {
       "raftcached_dropped_total{reason="plain"}": 0,
       "raftcached_dropped_total{reason="repeated"}": 0,
       "raftcached_dropped_total{reason="senseless"}": 0,
+      "raftcached_dropped_total{reason="tooOld"}": 0,
       "raftcached_dropped_total{reason="unknownKey"}": 0,
       "raftcached_has_leader": 0,
       "raftcached_http_requests_total{code="200"}": 7,

@@ -5,11 +5,10 @@ import { expect, test } from 'vitest'
 import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
 import { ShardCoordinators } from '../../../src/lb/shards.ts'
 import type { Report } from '../../../src/protocol/cluster/balancer.ts'
-import { PROTOCOL } from '../../../src/protocol/cluster/versions.ts'
 import { emptyReport } from '../../support/lb/reports.ts'
 
 function reportOf(id: string, differs: Partial<Report> = {}): Report {
-  return { ...emptyReport(id), protocol: PROTOCOL, ...differs }
+  return { ...emptyReport(id), ...differs }
 }
 
 test.each([true, false])(

@@ -1,4 +1,5 @@
 /** What a load balancer persists when it sees two clusters at once. */
+
 import { expect, test } from 'vitest'
 import type { Address, Io } from '../../../src/io/io.ts'
 import { replaceFile } from '../../../src/io/replace-file.ts'
@@ -6,6 +7,7 @@ import { Balancer } from '../../../src/lb/lb.ts'
 import { checkedLine } from '../../../src/protocol/checked-line.ts'
 import { digestOf, encodeDatagram } from '../../../src/protocol/cluster/balancer.ts'
 import { isPart, Reassembly } from '../../../src/protocol/cluster/parts.ts'
+import { OLDEST_PEER_PROTOCOL, UPGRADE_ADVICE } from '../../../src/protocol/cluster/versions.ts'
 import { ManualTimers } from '../../support/io/manual-timers.ts'
 import { MemoryDisk } from '../../support/io/memory-disk.ts'
 import { registration } from '../../support/lb/reports.ts'
@@ -56,7 +58,7 @@ test('a leader counts as one of the reporting servers, not as an extra one', asy
   await balancer.stop()
 })
 
-test('an older server gets 64 neighbours in one datagram, and a current one all, once', async () => {
+test('a server gets all of its neighbours in parts, once', async () => {
   const { balancer, hear, sent } = await startOn(new MemoryDisk(), new ManualTimers())
   const answerTo = (bytes: Buffer) => {
     sent.length = 0
@@ -71,11 +73,8 @@ test('an older server gets 64 neighbours in one datagram, and a current one all,
       port: 1,
     })
   }
-  const current = registration('new', 'c1', { shards: 3, protocol: 11 })
+  const current = registration('new', 'c1', { shards: 3 })
   hear(current, { host: 'any', port: 1 })
-  const older = answerTo(registration('old', 'c1', { shards: 3, protocol: 10 })).neighbours
-  expect([older.length, sent.some(isPart)]).toEqual([64, false])
-  expect(older).toContainEqual(expect.objectContaining({ cluster: 'c1-2' }))
   const { neighbours } = answerTo(current)
   expect([neighbours.length, sent.every(isPart)]).toEqual([70, true])
   const again = { ...JSON.parse(`${current}`), digest: digestOf(neighbours) }
@@ -100,6 +99,22 @@ test.each([
     expect(balancer.shards).toHaveLength(2)
     const about = warnings.filter((text) => text.startsWith('--shards 3 has no effect: '))
     expect(about).toHaveLength(count)
+    await balancer.stop()
+  },
+)
+
+test.each([OLDEST_PEER_PROTOCOL - 1, undefined])(
+  'a server of protocol %s is refused, and both sides are told how to upgrade',
+  async (protocol) => {
+    const { balancer, hear, sent, warnings } = await startOn(new MemoryDisk(), new ManualTimers())
+    hear(registration('a', 'c1', { protocol }), { host: 'a', port: 1 })
+    const advice = expect.stringContaining(UPGRADE_ADVICE)
+    expect(balancer.status.members).toEqual([])
+    expect(JSON.parse(`${sent[0]}`)).toMatchObject({ cluster: null, refused: advice })
+    expect(warnings).toContainEqual(advice)
+    expect(balancer.status.conditions).toEqual([{ code: 'versionTooOld', text: advice }])
+    hear(registration('a', 'c1', { protocol: OLDEST_PEER_PROTOCOL }), { host: 'a', port: 1 })
+    expect(balancer.status.members).toMatchObject([{ id: 'a' }])
     await balancer.stop()
   },
 )

@@ -5,13 +5,12 @@ import type { ClusterRecord } from '../../../src/lb/bootstrap.ts'
 import { DEFAULT_COORDINATOR_TIMING } from '../../../src/lb/coordinator.ts'
 import { ShardCoordinators } from '../../../src/lb/shards.ts'
 import type { Report } from '../../../src/protocol/cluster/balancer.ts'
-import { SINCE } from '../../../src/protocol/cluster/versions.ts'
 import { emptyReport } from '../../support/lb/reports.ts'
 
 const TICK_MS = 50
 
 function reportOf(at: number, differs: Partial<Report> = {}): Report {
-  return { ...emptyReport(`s${at}`, `10.0.0.${at}`), protocol: SINCE.shards, ...differs }
+  return { ...emptyReport(`s${at}`, `10.0.0.${at}`), ...differs }
 }
 
 /** A load balancer and servers that register, in virtual time. */

@@ -17,7 +17,7 @@ export interface AccessHintsOptions {
   readonly raft: Raft<LogEntry>
   readonly state: AppliedState
   readonly clocks: GroupClocks
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
 }
 
 export class AccessHints {

@@ -6,13 +6,7 @@
  * and their size is credited until they are applied. If a write in flight changes a victim, the
  * victim stays, and the items exceed the limit until the next eviction.
  */
-import { SINCE } from '../../../protocol/cluster/versions.ts'
-import {
-  evictLine,
-  removeIfExpired,
-  sweepLine,
-  type Victim,
-} from '../../../protocol/commands/removal-lines.ts'
+import { evictLine, sweepLine, type Victim } from '../../../protocol/commands/removal-lines.ts'
 import { hashOf } from '../../../protocol/key-hash.ts'
 import { mustSurvive } from '../../../protocol/programs/possible-sessions.ts'
 import type { AppliedState } from '../../keystore/applied-state.ts'
@@ -22,7 +16,6 @@ import type { FoundItem } from '../../keystore/item.ts'
 import { type ItemStore, itemBytes, SMALL_BYTES_MAX } from '../../keystore/item-store.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
 import type { LogEntry } from '../../log/record.ts'
-import { configProtocol } from '../../raft/config.ts'
 import type { Raft } from '../../raft/raft.ts'
 import type { EntryId } from '../../raft/types.ts'
 import { SearchBudget } from './search-budget.ts'
@@ -223,7 +216,6 @@ export class Reclaimer {
     const { items } = state.machine
     const timeMs = raft.logTimeMs
     const buckets: number[] = []
-    const keys = configProtocol(raft.config) < SINCE.eviction ? ([] as string[]) : null
     if (this.#examined.timeMs !== timeMs) this.#examined = { timeMs, count: 0 }
     const examined = this.#examined
     let bytes = 0
@@ -235,10 +227,9 @@ export class Reclaimer {
       if (bucket === null) break
       this.#nextBucket = (bucket + 1) % BUCKETS
       let expiredCount = 0
-      const count = items.findExpired(bucket, timeMs, (found, size) => {
+      const count = items.findExpired(bucket, timeMs, (_found, size) => {
         bytes += size
         expiredCount++
-        keys?.push(found.key)
       })
       examined.count += count
       if (mayEvict) this.#budget.searched(count, expiredCount)
@@ -247,8 +238,7 @@ export class Reclaimer {
       this.#sweeping.add(bucket)
     }
     if (buckets.length === 0) return isSwept
-    const lines = keys?.map(removeIfExpired) ?? [sweepLine(buckets)]
-    return this.#log(lines, bytes, buckets, this.#sweeping) && isSwept
+    return this.#log([sweepLine(buckets)], bytes, buckets, this.#sweeping) && isSwept
   }
 
   #evictExcept(hash: number | null, goalBytes: number): void {

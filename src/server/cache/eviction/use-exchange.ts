@@ -47,7 +47,7 @@ export interface UseExchangeOptions {
   readonly raft: Raft<LogEntry>
   readonly state: AppliedState
   readonly snapshots: SnapshotExchange
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   /**
    * Called after a fast pass, if this member had missed the reuse of an item. The use must then be
    * saved at once, because this member may crash when the member that told it is gone.
@@ -120,13 +120,13 @@ export class UseExchange {
 
   #ask(source: Source, nowMs: number): void {
     const { raft, send } = this.#options
-    const stream = send({
+    const isSent = send({
       type: 'uses',
       from: raft.id,
       to: source.id,
       first: source.nextHash,
     })
-    const isRepeated = stream !== null && !source.isAnswered
+    const isRepeated = isSent && !source.isAnswered
     source.askedMs = nowMs
     source.waitMs = isRepeated ? Math.min(2 * source.waitMs, RETRY_MS.most) : RETRY_MS.first
     source.isAnswered = false

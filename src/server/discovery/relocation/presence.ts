@@ -44,7 +44,7 @@ export interface PresenceOptions {
         adviceInsteadOf(confirmation: string): string
       }
     | undefined
-  readonly send: (message: Notice, to: Address, protocol?: number) => void
+  readonly send: (message: Notice, to: Address) => void
   /** null if this server does not know its group yet. */
   readonly position: () => Position | null
   /** Servers registered with load balancers. */
@@ -245,7 +245,7 @@ export class Presence {
 
   #answer(message: Inquiry, to: Address): void {
     const { self, life, duplicates, send, onSuperseded, onReplaced } = this.#options
-    const { from, settledMs, sip, sport, protocol } = message
+    const { from, settledMs, sip, sport } = message
     const position = this.#waiting?.position ?? this.#options.position()
     if (!position || message.life === life) return
     const resp = {
@@ -263,7 +263,7 @@ export class Presence {
       if (settledMs > this.settledMs)
         return onSuperseded(this.#whySuperseded(addressText({ host: sip, port: sport })))
       const at = addressText({ host: self.sip, port: self.sport })
-      return send({ ...resp, verdict: 'another', knownMs: this.settledMs, at }, to, protocol)
+      return send({ ...resp, verdict: 'another', knownMs: this.settledMs, at }, to)
     }
     if (settledMs > 0) {
       if (settledMs < resp.knownMs) return // another process has been confirmed since
@@ -273,11 +273,11 @@ export class Presence {
         onReplaced(from, { host: sip, port: sport })
         this.#recordAddress(message)
       }
-      const answer = () => send({ ...resp, verdict: 'alone', knownMs: settledMs }, to, protocol)
+      const answer = () => send({ ...resp, verdict: 'alone', knownMs: settledMs }, to)
       this.#options.remember().then(answer, () => {}) // on failure, the sender asks again
       return
     }
-    send({ ...resp, verdict: duplicates.asked(from, message.life, this.#nowMs) }, to, protocol)
+    send({ ...resp, verdict: duplicates.asked(from, message.life, this.#nowMs) }, to)
   }
 
   // ---------------------------------------------------------------- addresses

@@ -2,7 +2,7 @@
  * Gathers the answers that clone-rules.ts needs, carries out its verdicts, and answers other copies.
  *
  * The question is a `seek` with a further field, and names no address, so it draws no traffic away from the
- * original. A member before protocol 15 ignores that field, and only says whether it has a leader.
+ * original.
  */
 
 import { type Address, addressText, type Io, sleep, type Timer } from '../../../io/io.ts'
@@ -22,11 +22,9 @@ import {
 } from '../../../protocol/cluster/shape.ts'
 import { MEMBERS_MAX } from '../../../protocol/cluster/status.ts'
 import { peerAddressOf, type Token } from '../../../protocol/cluster/token.ts'
-import { SINCE } from '../../../protocol/cluster/versions.ts'
 import type { StateMachine } from '../../keystore/state-machine.ts'
 import { adviceOnSuperseded } from '../../log/directory-marks.ts'
 import { splitFilesIn } from '../../log/split-files.ts'
-import { configProtocol } from '../../raft/config.ts'
 import type { Config, ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { SupersededError } from '../../setting-error.ts'
@@ -111,8 +109,6 @@ export class CloneChecks {
   #copy: Holdings | null = null
   #startMs = 0
   #isSought = false
-  /** When members before protocol 15 last answered, and since when they have named no leader. */
-  #older: { readonly atMs: number; readonly leaderlessMs: number } | null = null
   #timer: Timer | null = null
 
   constructor(options: CloneChecksOptions) {
@@ -153,8 +149,6 @@ export class CloneChecks {
   mayConfirm(id: ServerId): boolean {
     const answers = this.#recentAnswers
     if (!this.#copy || judgeCopy(this.#copy, answers, this.#place).kind !== 'claim') return false
-    if (this.#older && this.#isRecent(this.#older.atMs))
-      return !this.#isRecent(this.#older.leaderlessMs)
     return answers.some((answer) => answer.id === id)
   }
 
@@ -168,15 +162,13 @@ export class CloneChecks {
   /** What the copy waits for, as a sentence continuing `this server`; null if that is its confirmation. */
   get whyWaiting(): string | null {
     if (this.#copy && isInPlace(this.#copy, this.#copy, this.#place)) return null
-    return this.#place.hasOlderPeer
-      ? 'joins as a new member once the leader has been upgraded'
-      : 'joins as a new member once it finds a leader that has all of its data'
+    return 'joins as a new member once it finds a leader that has all of its data'
   }
 
   /** @param confirmation How the operator confirms a move. */
   adviceInsteadOf(confirmation: string): string {
     const answers = this.#recentAnswers
-    if (answers.length === 0 && !this.#older) {
+    if (answers.length === 0) {
       return `no member answers: run raftcached join with a current token; or, if no cluster runs and ${confirmation.replace(/^if /, '')}`
     }
     const newer = this.#copy && newerLearnerOf(this.#copy, answers)
@@ -230,10 +222,6 @@ export class CloneChecks {
   #onSeek(seek: Shaped<typeof PLAIN_SEEK>, from: Address): void {
     this.#addAddresses(seek.leader ? [from, peerAddressOf(seek.leader)] : [from])
     if (seek.type === 'seek') this.#isSought = true
-    if (seek.type === 'seek' || seek.cluster !== this.#copy?.cluster) return
-    const [atMs, before] = [this.#nowMs, this.#older]
-    const isStillLeaderless = before && this.#isRecent(before.atMs) && !seek.leader
-    this.#older = { atMs, leaderlessMs: isStillLeaderless ? before.leaderlessMs : atMs }
   }
 
   #supersede(copy: Holdings, leader: Holdings): void {
@@ -256,7 +244,6 @@ export class CloneChecks {
       self: this.#options.self,
       isSought: this.#isSought,
       isOverdue: !this.#isRecent(this.#startMs),
-      hasOlderPeer: this.#older !== null && this.#isRecent(this.#older.atMs),
     }
   }
 
@@ -277,7 +264,6 @@ export class CloneChecks {
    * @param settledMs When this directory was confirmed.
    */
   async isReplaced(config: Config, settledMs: number): Promise<boolean> {
-    if (configProtocol(config) < SINCE.clones) return false
     const { io, id: self } = this.#options
     this.#startMs = this.#nowMs
     for (let polls = 0; this.#nowMs - this.#startMs < REPLACED_WAIT_MS; polls++) {

@@ -60,8 +60,6 @@ export interface CopyPlace {
   readonly isSought: boolean
   /** Whether every running member has had the time to answer, and to seek it. */
   readonly isOverdue: boolean
-  /** Whether a member before protocol 15 answers. Such a member does not tell what it holds. */
-  readonly hasOlderPeer: boolean
 }
 
 /** @param answers The recent answers of other servers. */
@@ -105,12 +103,8 @@ function judgeRedundant(
 }
 
 /** Whether the log of `witness` has the copy's ID at the copy's address, and the peers could confirm a move. */
-export function isInPlace(
-  copy: Holdings,
-  witness: Holdings,
-  { self, hasOlderPeer }: CopyPlace,
-): boolean {
-  if (hasOlderPeer || [copy, witness].some((each) => votersIn(each).length < 3)) return false
+export function isInPlace(copy: Holdings, witness: Holdings, { self }: CopyPlace): boolean {
+  if ([copy, witness].some((each) => votersIn(each).length < 3)) return false
   const listed = witness.members.find(({ id }) => id === copy.id)
   return listed?.sip === self.sip && listed.sport === self.sport
 }

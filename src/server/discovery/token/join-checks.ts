@@ -32,7 +32,12 @@ import {
   PING_MS,
   TUNNEL,
 } from '../../../protocol/cluster/tunnel.ts'
-import { PROTOCOL } from '../../../protocol/cluster/versions.ts'
+import {
+  OLDEST_PEER_PROTOCOL,
+  OLDEST_PEER_RELEASE,
+  PROTOCOL,
+  UPGRADE_ADVICE,
+} from '../../../protocol/cluster/versions.ts'
 import { SettingError } from '../../setting-error.ts'
 import { leaderInSeek } from './token-link.ts'
 
@@ -283,6 +288,10 @@ function judge(joiner: Joiner, answers: ReadonlyMap<string, Answer>): MemberFact
   }
   if (leader.protocol > protocol)
     throw new SettingError('the cluster runs a later version: upgrade raftcached on this machine')
+  if (leader.protocol < OLDEST_PEER_PROTOCOL)
+    throw new Error(
+      `the cluster has servers that are older than ${OLDEST_PEER_RELEASE}: ${UPGRADE_ADVICE}`,
+    )
   const neededBytes = Math.min(
     ...ours.map((facts) => facts.memoryBytes ?? Number.POSITIVE_INFINITY),
   )

@@ -3,7 +3,6 @@ import { type Address, addressText, type Io } from '../../../io/io.ts'
 import { epochOf } from '../../../protocol/cluster/cluster-id.ts'
 import { MEMBERS_MAX } from '../../../protocol/cluster/status.ts'
 import { peerAddressOf } from '../../../protocol/cluster/token.ts'
-import { SINCE } from '../../../protocol/cluster/versions.ts'
 import { adviceOnSuperseded, REJOIN_ADVICE } from '../../log/directory-marks.ts'
 import {
   FORMER_MAX,
@@ -12,7 +11,7 @@ import {
   type SplitFiles,
   splitFilesIn,
 } from '../../log/split-files.ts'
-import { configProtocol, quorumValue, voterCount, voterIds } from '../../raft/config.ts'
+import { quorumValue, voterCount, voterIds } from '../../raft/config.ts'
 import type { ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { SupersededError } from '../../setting-error.ts'
@@ -220,8 +219,6 @@ export class SplitGuard {
     const { lone } = this.#recovery
     if (lone && config.members.length > 1) void this.#saveRecovery(null)
     else if (this.#isRecoveryUnsaved) void this.#saveRecovery(lone)
-    // A member of an earlier version stops for any recovery, so its majority would not outlast a mistake.
-    if (configProtocol(config) < SINCE.splitRules) return
     if (leaderId !== null && voterCount(config) > 1) this.#addPeriod()
     const saveMs = SAVE_MS[this.#isAnyMissing ? 'incomplete' : 'complete']
     if (this.#periods.lastMs - this.#periodsSavedMs >= saveMs && !this.#isSavingPeriods)

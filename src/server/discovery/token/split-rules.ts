@@ -49,11 +49,6 @@ export interface Side {
   /** Whether the server has yet to open its client port. */
   readonly isStarting: boolean
   readonly hasLeader: boolean
-  /** Absent before protocol 15. */
-  readonly standing: Standing | undefined
-}
-
-export interface OwnSide extends Side {
   readonly standing: Standing
 }
 
@@ -76,9 +71,9 @@ export type SplitVerdict =
   /** The server goes on, and tells the other server to stop. */
   | 'dismiss'
 
-export function judgeSplit(own: OwnSide, other: Side): SplitVerdict {
+export function judgeSplit(own: Side, other: Side): SplitVerdict {
   if (own.cluster === other.cluster)
-    return other.standing && isRestored(own.standing, other.standing) ? 'restored' : 'continue'
+    return isRestored(own.standing, other.standing) ? 'restored' : 'continue'
   const { recovery } = own.standing
   const isOtherServing = other.hasLeader && !other.isStarting
   if (recovery?.hasServed === false && isOtherServing) return 'needless'
@@ -95,10 +90,7 @@ function isSameEpoch(cluster: string, other: string): boolean {
   return epochOf(cluster) === epochOf(other)
 }
 
-function judgeOldMember(own: OwnSide, { cluster, isStarting, standing }: Side): SplitVerdict {
-  // An earlier version decides only during its start, and never between recoveries of the same epoch.
-  if (!standing && isSameEpoch(own.cluster, cluster)) return 'continue'
-  if (!standing) return isStarting ? 'wait' : 'outdated'
+function judgeOldMember(own: Side, { standing }: Side): SplitVerdict {
   const { recovery } = standing
   if (!recovery || recovery.dismissed.includes(own.standing.id)) return 'outdated'
   const { id, voters, hadMajority } = own.standing
@@ -113,11 +105,10 @@ function isSeparate({ cluster }: Side, { replacedEpoch }: LoneRecovery): boolean
   return epochOf(cluster) > replacedEpoch
 }
 
-function judgeLoneServer(own: OwnSide, recovery: LoneRecovery, other: Side): SplitVerdict {
+function judgeLoneServer(own: Side, recovery: LoneRecovery, other: Side): SplitVerdict {
   const { standing } = other
   const { hasServed, dismissed } = recovery
-  if (!standing || standing.hadMajority === null || dismissed.includes(standing.id))
-    return 'continue'
+  if (standing.hadMajority === null || dismissed.includes(standing.id)) return 'continue'
   // Dismissed members stop. If this server yielded to a majority that needs them, both sides would.
   const remaining = standing.voters.filter(
     (id) => id !== own.standing.id && !dismissed.includes(id),
@@ -138,9 +129,9 @@ function isPreferred(other: LoneRecovery | null, own: LoneRecovery): boolean {
 }
 
 /** Whether the other server, and so all members of its side, may have to stop for this server. */
-export function isRival(own: OwnSide, { cluster, standing }: Side): boolean {
+export function isRival(own: Side, { cluster, standing }: Side): boolean {
   if (own.cluster !== cluster) return outranks(own.cluster, cluster)
-  return standing !== undefined && isRestored(standing, own.standing)
+  return isRestored(standing, own.standing)
 }
 
 function isRestored(own: Standing, other: Standing): boolean {

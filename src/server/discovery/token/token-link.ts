@@ -64,9 +64,9 @@ const SEEK = {
   leader: orNull(shaped(SERVER_ADDRESS)),
   /** Whether the sender has served no client yet. */
   isStarting: isBoolean,
-  /** Absent before protocol 15, and null while the sender has no data loaded. */
-  standing: optional(orNull(shaped(STANDING))),
-  /** Where the sender has met members that its configuration lists elsewhere. Absent before protocol 15. */
+  /** null while the sender has no data loaded. */
+  standing: orNull(shaped(STANDING)),
+  /** Where the sender has met members that its configuration lists elsewhere. */
   hints: optional(listOf(shaped(PEER_ADDRESS), HINTS_MAX)),
 }
 type Seek = Shaped<typeof SEEK>
@@ -297,19 +297,15 @@ export class TokenLink {
    * on the answer, and announcements are checked for duplicates. An unconfirmed copy has no standing.
    */
   #meet({ cluster, standing, hints = [] }: Seek, from: Address): void {
-    const { clusterId, replica, onMet } = this.#options
+    const { clusterId, onMet } = this.#options
     if (cluster !== clusterId() || standing === null || this.#isStopped) return
     if (this.#met.has(addressText(from))) return
     this.#met.add(addressText(from))
     if (!this.#isSettled) {
-      const others = [...hints, ...(standing?.members ?? [])].filter(
-        ({ host }) => !isLoopback(host),
-      )
+      const others = [...hints, ...standing.members].filter(({ host }) => !isLoopback(host))
       for (const to of others) this.#hinted.set(addressText(to), to)
     }
-    // Before protocol 15 the sender has no name, and ignores the announcements for other members.
-    const senders = standing ? [standing] : (replica()?.raft.config.members ?? [])
-    onMet(senders.map(({ id }) => ({ id, sip: from.host, sport: from.port })))
+    onMet([{ id: standing.id, sip: from.host, sport: from.port }])
   }
 
   #compare({ type, cluster, leader, isStarting, standing }: Seek, from: Address): void {
@@ -320,7 +316,7 @@ export class TokenLink {
     else if (cluster !== this.#options.clusterId()) this.#askUntilAnswered(from)
     // Of two leaders, each must hear from the other.
     const own = this.#options.replica()?.raft
-    if (own?.role === 'leader' && leader && leader.id !== own.id && leader.id !== standing?.id)
+    if (own?.role === 'leader' && leader && leader.id !== own.id && leader.id !== standing.id)
       this.#askUntilAnswered(peerAddressOf(leader))
     const other = { cluster, isStarting, hasLeader: leader !== null, standing }
     this.#options.guard()?.meet(other, where, this.isStarting)

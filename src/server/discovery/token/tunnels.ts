@@ -37,11 +37,9 @@ export interface TunnelsOptions {
   readonly hasUsers: boolean
   /** Serves a client, who needs no login if it is trusted. */
   readonly serve: (stream: Stream, isTrusted: boolean) => void
-  /** Absent before protocol 17. */
   readonly relayServer: { accept(stream: Stream): StreamHandler } | undefined
   readonly facts: () => Omit<MemberFacts, 'hasConnected'>
-  /** Absent before protocol 17. */
-  readonly state?: (() => PeerState) | undefined
+  readonly state: () => PeerState
   readonly sendDatagram: (bytes: Buffer, to: Address) => void
 }
 
@@ -69,7 +67,7 @@ export class Tunnels {
     const { io, serve, hasUsers, relayServer, state } = this.#options
     if (kind === TUNNEL.check) return this.#acceptCheck(stream)
     if (kind === TUNNEL.relay && relayServer) return relayServer.accept(stream)
-    if (kind === TUNNEL.state && state) return answerWithState(stream, io.timers, state())
+    if (kind === TUNNEL.state) return answerWithState(stream, io.timers, state())
     let handler: StreamHandler = {
       onData: () => {},
       onEnd: () => stream.destroy(),

@@ -17,7 +17,6 @@ import { tickRaft } from '../../maintenance/timekeeper.ts'
 import { GroupClocks } from '../../members/group-clocks.ts'
 import type { PeerMessage } from '../../peers/peer-messages.ts'
 import { firstRequestId } from '../../peers/pending-requests.ts'
-import { mayGroup } from '../../raft/config.ts'
 import { Raft } from '../../raft/raft.ts'
 import { Lag } from '../../read/lag.ts'
 import { Batching } from '../../requests/batching.ts'
@@ -136,8 +135,7 @@ function createRaft(
     logTimeMs: logTimeAt(clock, readingOf(io)),
     random: () => io.random.float(),
     createEntry: writer.createEntry,
-    extendEntry: (entry, command, count) =>
-      mayGroup(raft.config) && writer.extendEntry(entry, command, count),
+    extendEntry: writer.extendEntry,
     closeEntry: writer.closeEntry,
     explain: (what) => logger.debug?.({}, what),
     // A keystore file waits for the log, so the log must not have to wait for the file's space.

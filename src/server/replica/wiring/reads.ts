@@ -1,5 +1,4 @@
 /** Builds the parts that confirm reads, and that decide when the applied state may answer them. */
-import { PROTOCOL, SINCE } from '../../../protocol/cluster/versions.ts'
 import { ClientReads, isOnlyLeader } from '../../read/client-reads.ts'
 import { FollowerReads } from '../../read/follower-reads.ts'
 import { LeaderReads } from '../../read/leader-reads.ts'
@@ -75,11 +74,7 @@ export function wireReads(
     firstId,
     reads,
     lag,
-    leader: () => {
-      const id = raft.role === 'leader' ? null : raft.leaderId
-      const protocol = id === null ? 0 : (options.protocolOf?.(id) ?? 0)
-      return Math.min(protocol, options.protocol ?? PROTOCOL) >= SINCE.leaderReads ? id : null
-    },
+    leader: () => (raft.role === 'leader' ? null : raft.leaderId),
     logTimeMs: () => raft.logTimeMs,
     send: options.send,
   })

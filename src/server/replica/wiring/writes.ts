@@ -3,7 +3,6 @@ import { Fills } from '../../cache/fills.ts'
 import { StrandedItems } from '../../cache/stranded-items.ts'
 import { DEFAULT_LIMITS } from '../../limits/capacity-rules.ts'
 import { MOVED_OUTCOME } from '../../peers/refusals.ts'
-import { configProtocol } from '../../raft/config.ts'
 import { DEFAULT_TIMING } from '../../raft/raft.ts'
 import { OutageWatch } from '../../requests/outage-watch.ts'
 import { DiskAdmission } from '../../write/disk-admission.ts'
@@ -162,7 +161,6 @@ function createForwarder(
     metrics,
     requestTimeoutMs: options.requestTimeoutMs,
     epoch: () => state.machine.config.shard?.moves?.epoch ?? 0,
-    groupProtocol: () => configProtocol(raft.config),
     onMoved: (command, waiter, number) => {
       if (attached.router) attached.router.moved(command, waiter, number)
       else waiter.done(MOVED_OUTCOME) // this server is stopping

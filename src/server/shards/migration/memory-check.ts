@@ -11,7 +11,7 @@ import type { KeptMemory } from '../../peers/peer-messages.ts'
 /** A disk with less space than this many times the data rejects writes during snapshots. */
 const DISK_PER_DATA = 3.5
 
-/** What a shard's leader last reported. A released server reports no figures. */
+/** What a shard's leader last reported. */
 export interface MemoryReport extends Partial<KeptMemory> {
   readonly isRecent: boolean
 }

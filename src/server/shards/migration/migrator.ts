@@ -77,7 +77,7 @@ export interface MigratorOptions {
   readonly isReadyForKeys: (group: string) => boolean
   readonly memoryOf: (shard: number) => MemoryReport
   readonly membersOf: (group: string) => readonly ServerId[]
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   readonly flush: () => void
 }
 
@@ -291,7 +291,7 @@ export class Migrator {
     const next = members[(members.indexOf(pull.to ?? '') + 1) % members.length]
     const to = askedCount === 0 ? (pull.to ?? leader ?? next) : next
     if (to === undefined) return
-    const isSent = send({ type: 'pull', from: self, to, gift: outgoing.id, after }) !== null
+    const isSent = send({ type: 'pull', from: self, to, gift: outgoing.id, after })
     const timeoutMs = retryDelayMs(TIMEOUT, askedCount)
     this.#imports.sendAgain(pull, to, isSent ? nowMs + timeoutMs : 0)
     pull.request.askedCount++

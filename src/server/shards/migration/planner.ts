@@ -22,7 +22,7 @@ import {
   without,
   withRange,
 } from '../../../protocol/cluster/hash-ranges.ts'
-import { baseOf, isContiguous, layoutOf, movesOf } from '../../../protocol/cluster/layout.ts'
+import { baseOf, layoutOf, movesOf } from '../../../protocol/cluster/layout.ts'
 import { areSameSettings, type SettingValues } from '../../../protocol/cluster/settings.ts'
 import {
   groupsOf,
@@ -40,7 +40,6 @@ import {
   type Plan,
   type ShardState,
 } from '../../../protocol/cluster/shard-state.ts'
-import { SINCE } from '../../../protocol/cluster/versions.ts'
 import { type MemoryReport, whyUnfit } from './memory-check.ts'
 import {
   isPaused,
@@ -61,8 +60,6 @@ export interface KnownShard {
   readonly stateIndex: number
   /** Sequence number of the last applied `flush_all`. */
   readonly flush: number
-  /** The version that all of its members speak; absent if it is a released one. */
-  readonly protocol?: number | undefined
 }
 
 export interface MigrationSituation {
@@ -434,17 +431,12 @@ function nextBatch(situation: MigrationSituation): Pick<OutgoingMigration, 'rang
 
 /** Whether a shard may be offered a batch now. */
 function isReady(
-  { group, leader, state, protocol = 0 }: KnownShard,
+  { group, leader, state }: KnownShard,
   shard: number,
   plan: Plan,
   situation: MigrationSituation,
 ): boolean {
-  // A shard that has logged no plan may have members of an older version, which cannot import.
   if (!state?.moves || plan.groups[shard] !== originOf(group)) return false
-  // An older leader would send the keys on to their contiguous ranges.
-  if (protocol < SINCE.layouts && !isContiguous(plan)) return false
-  if (protocol < SINCE.cacheMode && situation.settings.cacheMode) return false
-  if (protocol < SINCE.whenFull && situation.settings.whenFull) return false
   if (leader === null || !situation.mayMigrateTo(group)) return false
   return !isUnused(state) || isKnownToAll(shard, plan, situation)
 }

@@ -5,8 +5,10 @@
  *
  * A batch may be stale when it arrives, so the leader checks each move against its own members.
  */
+
 import type { Clock } from '../../../io/io.ts'
 import { recoveryOf } from '../../../protocol/cluster/cluster-id.ts'
+import { protocolForLists } from '../../../protocol/cluster/eviction-settings.ts'
 import {
   hasRoom,
   isImprovement,
@@ -16,7 +18,7 @@ import {
 import { isUnused, shardOfGroup } from '../../../protocol/cluster/shard-map.ts'
 import type { Placement, Plan } from '../../../protocol/cluster/shard-state.ts'
 import { quorumSize } from '../../../protocol/cluster/status.ts'
-import { SINCE } from '../../../protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../../protocol/cluster/versions.ts'
 import type { PeerMessage, Release } from '../../peers/peer-messages.ts'
 import { whyNotLeader } from '../../peers/refusals.ts'
 import { configProtocol, memberOf, voterIds } from '../../raft/config.ts'
@@ -46,7 +48,7 @@ export interface RebalancerOptions {
   readonly zones: () => ReadonlyMap<ServerId, string | undefined>
   /** Whether a load balancer has responded since `sinceMs`. A server needs one to join a shard. */
   readonly hasBalancer: (sinceMs?: number) => boolean
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   readonly flush: () => void
 }
 
@@ -90,11 +92,17 @@ export class Rebalancer {
     if (move && hasBalancer(this.#dueMs ?? nowMs)) this.#start(...move)
   }
 
-  /** Whether a group has the voters to receive keys: three, unless it will have fewer servers. */
+  /**
+   * Whether a group has the voters to receive keys: three, unless it will have fewer servers. It must
+   * also be able to log this shard's eviction lists, without which it accepts no key.
+   */
   isReadyForKeys(group: string): boolean {
     const { gossip, replica } = this.#options
     const shard = shardOfGroup(group)
-    const members = gossip.views[shard]?.members ?? []
+    const { members = [], protocol = 0 } = gossip.views[shard] ?? {}
+    const since = protocolForLists(replica.raft.config.eviction ?? {})
+    // Under a leader of 0.9.0, a shard records protocol 11 until it has keys.
+    if (since > OLDEST_PEER_PROTOCOL && protocol < since) return false
     const coming = Object.values(this.#logged?.moves ?? {}).filter((to) => to === shard)
     const expected = members.filter(({ id }) => gossip.isLive(id)).length + coming.length
     const needed = replica.raft.config.floor === 1 ? 1 : expected >= 3 ? 3 : 2
@@ -156,7 +164,7 @@ export class Rebalancer {
   #decide(nowMs: number): void {
     const { replica, gossip, plan, hasBalancer } = this.#options
     const { config } = replica.raft
-    if (!config.shard || configProtocol(config) < SINCE.placement) return
+    if (!config.shard) return
     const { placement, ...state } = config.shard
     const shards = this.#shards
     const serverCount = shards.reduce((sum, { servers }) => sum + servers.length, 0)

@@ -10,19 +10,11 @@ import {
   widthOf,
   withRange,
 } from '../../../protocol/cluster/hash-ranges.ts'
-import {
-  baseOf,
-  isContiguous,
-  layoutOf,
-  movesOf,
-  plannedRanges,
-} from '../../../protocol/cluster/layout.ts'
+import { baseOf, layoutOf, movesOf, plannedRanges } from '../../../protocol/cluster/layout.ts'
 import type { Changed } from '../../../protocol/cluster/settings.ts'
 import { isUnused, rangesOf } from '../../../protocol/cluster/shard-map.ts'
 import { type Layout, type Plan, SHARDS_MAX } from '../../../protocol/cluster/shard-state.ts'
-import { SINCE } from '../../../protocol/cluster/versions.ts'
-import { WHY_OLDER, whyNotLeader } from '../../peers/refusals.ts'
-import { configProtocol } from '../../raft/config.ts'
+import { whyNotLeader } from '../../peers/refusals.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { checkMemory, type MemoryReport } from './memory-check.ts'
 import { isEnding, type KnownShard, newestPlan, outcomeOf, planned } from './planner.ts'
@@ -40,21 +32,15 @@ export interface ReshardResult extends Changed {
   readonly number?: number | undefined
 }
 
-/** The current state of a server's load balancers. */
-export interface BalancersNow {
-  /** Whether any load balancer is reachable. */
-  readonly hasBalancer: boolean
-  /** Load balancers whose version does not support migration. */
-  readonly olderBalancers: readonly string[]
-}
-
 /** A plan with which shard 0 stopped resharding by itself. */
 export interface Cancellation {
   readonly number: number
   readonly why: string
 }
 
-export interface ReshardSituation extends BalancersNow {
+export interface ReshardSituation {
+  /** Whether any load balancer is reachable. */
+  readonly hasBalancer: boolean
   readonly replica: Replica
   readonly group: string
   /** The number of reachable servers in all shards. */
@@ -97,8 +83,6 @@ export function reshard(
     const { number = 0, why } = situation.cancellation ?? {}
     return refuse(number > submitted ? `resharding was cancelled: ${why}` : whyReplaced(plan))
   }
-  const older = layout === null ? null : whyOlder(situation)
-  if (older !== null) return refuse(older)
   const needed = count * (raft.config.floor === 1 ? 1 : SERVERS_PER_SHARD)
   if (layout !== null && liveCount < needed) {
     const missing = needed - liveCount
@@ -115,11 +99,6 @@ export function reshard(
     const why = `shard ${unheard} has not reported yet: check that its servers and the first load balancer are running`
     return { isDone: false, why }
   }
-  if (count > shard.count && configProtocol(raft.config) < SINCE.placement) {
-    return { isDone: false, why: whyWaitsForUpgrade(0) }
-  }
-  const outdated = layout && !isContiguous(layout) ? whyOutdated(situation) : null
-  if (outdated !== null) return { isDone: false, why: outdated }
   const states = shards.map((known) => known?.state ?? null)
   const unfit = layout && checkMemory(layout, states, situation.memoryOf)
   if (unfit) return unfit
@@ -132,8 +111,8 @@ export function reshard(
 }
 
 /**
- * A shard that may own keys, and whose state is unknown; -1 if there is none. Its memory use and
- * version must be checked, and load balancers assume that the groups of the first plan exist.
+ * A shard that may own keys, and whose state is unknown; -1 if there is none. Its memory use
+ * must be checked, and load balancers assume that the groups of the first plan exist.
  */
 function unheardShard(plan: Plan | null, shards: Known): number {
   const stored = shards.flatMap((known) =>
@@ -147,29 +126,6 @@ function whyReplaced({ isHeld, firsts }: Plan): string {
   return isHeld
     ? 'resharding was cancelled by another command, or because a new shard is too small: repeat this command to resume it'
     : `another command has requested ${firsts.length} shard(s) since: raftcached shards shows its progress`
-}
-
-/** An older leader would ignore the layout's base, and send keys to the wrong shards. */
-function whyOutdated({ shards }: ReshardSituation): string | null {
-  const shard = shards.findIndex((known) => known?.state && (known.protocol ?? 0) < SINCE.layouts)
-  return shard === -1 ? null : whyWaitsForUpgrade(shard)
-}
-
-function whyWaitsForUpgrade(shard: number): string {
-  return `this plan waits until every server of shard ${shard} runs this version: upgrade or start them`
-}
-
-/** An older load balancer would bootstrap shards that wrongly believe they own keys. */
-function whyOlder({ replica, olderBalancers }: ReshardSituation): string | null {
-  const areServersNew = configProtocol(replica.raft.config) >= SINCE.shards
-  if (areServersNew && olderBalancers.length === 0) return null
-  const servers = areServersNew ? [] : replica.members.olderThan(SINCE.shards)
-  const names = [
-    ...servers.map((id) => `server ${id}`),
-    ...olderBalancers.map((name) => `load balancer ${name}`),
-  ]
-  if (names.length === 0) return WHY_OLDER
-  return `resharding needs this version everywhere; upgrade or start: ${names.join(', ')}`
 }
 
 function isSame(one: Layout, other: Layout): boolean {

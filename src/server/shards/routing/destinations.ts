@@ -22,7 +22,7 @@ export interface RoutingOptions {
   readonly requestTimeoutMs: number
   /** How many bytes of writes may wait for a shard that has no leader. */
   readonly heldBytesMax: number
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   readonly flush: () => void
   readonly onAnswered: () => void
   readonly onSettled: () => void

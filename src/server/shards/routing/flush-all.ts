@@ -16,7 +16,7 @@ import { withoutAll } from '../../../protocol/commands/flush-lines.ts'
 import { withoutNumber } from '../../../protocol/commands/session-lines.ts'
 import type { ShardView } from '../../peers/peer-messages.ts'
 import type { WriteOutcome } from '../../peers/peer-outcomes.ts'
-import { retryCode } from '../../peers/refusals.ts'
+import { isUnaware } from '../../peers/refusals.ts'
 import { ClientState, type Waiter, waiterOf } from '../../requests/writes.ts'
 
 /** How often shards are asked for their state while a flush is unconfirmed. */
@@ -53,7 +53,7 @@ interface Flush {
   predecessor: number | null
   readonly deadlineMs: number
   /** By shard, the group that the command is in flight to, or that has acknowledged it. */
-  readonly sent: Map<number, { readonly group: string | null; isAcknowledged: boolean }>
+  readonly sent: Map<number, { readonly group: string | null }>
   /** The hashes whose owner is not yet known to have applied the flush. */
   unconfirmed: readonly HashRange[]
   /** @param failure null if the flush is confirmed. */
@@ -86,7 +86,7 @@ export class FlushAll {
           waiter.done(failure === null ? outcome : { kind: 'unknown', why })
         })
       }
-      const isEarly = retryCode(outcome) === 'unaware'
+      const isEarly = isUnaware(outcome)
       const hasTime = io.clock.monotonicMs() + POLL_MS < deadlineMs
       if (!isEarly || !hasTime || this.#isStopped) return waiter.done(outcome)
       this.#retries.push(() => {
@@ -129,7 +129,7 @@ export class FlushAll {
       isDelayed: Number(line.split(' ')[1]) > 0,
       predecessor: null,
       deadlineMs: Math.ceil(io.clock.monotonicMs()) + requestTimeoutMs,
-      sent: new Map([[0, { group: known[0] ?? null, isAcknowledged: true }]]),
+      sent: new Map([[0, { group: known[0] ?? null }]]),
       unconfirmed: [ALL_HASHES],
       done,
     }
@@ -142,10 +142,9 @@ export class FlushAll {
 
   #send(flush: Flush, shard: number): void {
     const { io, groups, hasKeys, write } = this.#options
-    const sent = { group: groups()[shard] ?? null, isAcknowledged: false }
+    const sent = { group: groups()[shard] ?? null }
     const hadKeys = hasKeys(shard)
     const done = (outcome: WriteOutcome) => {
-      sent.isAcknowledged = outcome.kind === 'applied'
       if (outcome.kind === 'applied') this.#confirm(shard)
       else if (hadKeys && hasKeys(shard)) this.#finish(flush, `shard ${shard}: ${outcome.why}`)
       else flush.sent.delete(shard)
@@ -192,16 +191,7 @@ export class FlushAll {
 }
 
 /** @param isDirect Whether the view comes from a member of its shard, and is not second-hand. */
-function hasApplied(
-  view: ShardView,
-  { number, isDelayed, sent }: Flush,
-  isDirect: boolean,
-): boolean {
+function hasApplied(view: ShardView, { number, isDelayed }: Flush, isDirect: boolean): boolean {
   if (view.flush >= number) return true
-  if (!isDelayed || !isDirect) return false
-  if (view.nextFlush !== undefined) return view.nextFlush >= number
-  // Older servers do not report delayed flushes, so rely on the acknowledgement.
-  return [...sent.values()].some(
-    ({ group, isAcknowledged }) => group === view.group && isAcknowledged,
-  )
+  return isDelayed && isDirect && (view.nextFlush ?? 0) >= number
 }

@@ -58,7 +58,7 @@ export interface ListsOptions {
   readonly rangeFrom: (hash: number) => { readonly shard: number | null; readonly last: number }
   readonly requestTimeoutMs: number
   readonly view: (shard: number) => ShardView | null
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   readonly flush: () => void
 }
 
@@ -143,8 +143,7 @@ export class Lists {
       ...voters.filter((each) => each !== leader),
     ]
     const to = inOrder[asked.count++ % Math.max(1, inOrder.length)]
-    const hasLeft =
-      to !== undefined && send({ type: 'list', from: self, to, id, range, ...what }) !== null
+    const hasLeft = to !== undefined && send({ type: 'list', from: self, to, id, range, ...what })
     const againMs = hasLeft ? TIMEOUT_MS : RETRY_MS
     pending.to = to ?? null
     this.#retryAfter(pending, Math.min(againMs, leftMs))

@@ -49,17 +49,10 @@ export class RemoteShard {
     const leadership = { id: self, term: 0, leaderId: null }
     const firstId = firstRequestId(io.random)
     this.#leadership = leadership
-    const groupProtocol = () => options.view()?.protocol ?? 0
-    this.#writes = new Forwarder({
-      ...options,
-      leadership,
-      groupProtocol,
-      firstId,
-      clock: io.clock,
-    })
+    this.#writes = new Forwarder({ ...options, leadership, firstId, clock: io.clock })
     this.#reads = new RemoteReads({
       firstId,
-      send: (to, id, keys) => send({ type: 'reads', from: self, to, id, keys }) !== null,
+      send: (to, id, keys) => send({ type: 'reads', from: self, to, id, keys }),
     })
     this.viewChanged()
   }
@@ -130,13 +123,13 @@ export class RemoteShard {
 
   /** Messages to server `id` may be lost. */
   outgoingLost(id: ServerId): void {
-    this.#writes.outgoingLost(id)
+    this.#writes.linkLost(id)
     this.#lost(id)
   }
 
   /** Messages from server `id` may be lost. */
   incomingClosed(id: ServerId): void {
-    this.#writes.leaderLost(id)
+    this.#writes.linkLost(id)
     this.#lost(id)
   }
 

@@ -3,14 +3,13 @@
  *
  * Each server sends a beacon to every server of the other shards, and a leader also to its
  * followers, which may lack their shard's state. A receiver whose view is older than the beacon
- * asks for the new one, which arrives on a stream. Older versions get whole views in datagrams.
+ * asks for the new one, which arrives on a stream.
  */
 import type { Io, Timer } from '../../../io/io.ts'
 import type { Neighbour } from '../../../protocol/cluster/balancer.ts'
 import { type EvictionSettings, isNewer } from '../../../protocol/cluster/eviction-settings.ts'
-import { shardOfGroup } from '../../../protocol/cluster/shard-map.ts'
+import { isUnused, shardOfGroup } from '../../../protocol/cluster/shard-map.ts'
 import { SHARDS_MAX, type ShardPosition } from '../../../protocol/cluster/shard-state.ts'
-import { SINCE } from '../../../protocol/cluster/versions.ts'
 import type {
   Beacon,
   KeptMemory,
@@ -44,7 +43,7 @@ export interface GossipOptions {
   readonly replica: Replica
   readonly group: string
   readonly table: ShardTable
-  readonly send: (message: PeerMessage) => number | null
+  readonly send: (message: PeerMessage) => boolean
   /** The servers of other shards, or their addresses, have changed. */
   readonly onAddresses: (views: readonly ShardView[]) => void
   /** The leader of another shard may have changed. */
@@ -58,8 +57,8 @@ export class Gossip {
   readonly #heard: { leader: ServerId | null; atMs: number }[] = []
   /** When each server of another shard was last heard from. */
   readonly #heardMs = new Map<ServerId, number>()
-  /** Whether each of those servers runs an older version; absent until it has sent gossip. */
-  readonly #isOlder = new Map<ServerId, boolean>()
+  /** Those of them that have sent gossip, and so know this server's address. */
+  readonly #inContact = new Set<ServerId>()
   /** The last view of each shard from one of its members. A second-hand view may lack newer fields. */
   readonly #direct: ShardView[] = []
   /** What each shard's leader last reported, and when. */
@@ -166,10 +165,10 @@ export class Gossip {
 
   // ---------------------------------------------------------------- receiving
 
-  receive({ type, from, address, protocol = 0, asks, views, eviction, memory }: ShardGossip): void {
+  receive({ type, from, address, asks, views, eviction, memory }: ShardGossip): void {
     const { io, table, onAddresses, onLeaders } = this.#options
     this.#heardMs.set(from, io.clock.monotonicMs())
-    this.#isOlder.set(from, type === 'shards' && protocol < SINCE.smallDatagrams)
+    this.#inContact.add(from)
     if (address && table.setAddress(from, address.sip, address.sport)) onAddresses(table.views)
     const [own] = views // the sender's own shard
     if (own) this.markAlive(from)
@@ -196,7 +195,7 @@ export class Gossip {
     const shard = shardOfGroup(group)
     if (shard >= SHARDS_MAX) return
     this.markAlive(from)
-    this.#isOlder.set(from, false)
+    this.#inContact.add(from)
     const known = this.#knownView(shard)
     if (known?.group === group) {
       // A view confirms its flush for its ranges (flush-all.ts), so they must not predate the flush.
@@ -229,6 +228,11 @@ export class Gossip {
     if (raft.role === 'leader') admin.adoptEviction(this.#eviction)
   }
 
+  get #usedShardsProtocol(): number | undefined {
+    const used = this.views.flatMap((view) => (view?.state && !isUnused(view.state) ? [view] : []))
+    return used.length > 0 ? Math.min(...used.map(({ protocol = 0 }) => protocol)) : undefined
+  }
+
   /** Records that server `id` is alive. */
   markAlive(id: ServerId): void {
     this.#heardMs.set(id, this.#options.io.clock.monotonicMs())
@@ -251,7 +255,7 @@ export class Gossip {
     for (const id of this.#heardMs.keys()) {
       if (this.isLive(id)) continue
       this.#heardMs.delete(id)
-      this.#isOlder.delete(id)
+      this.#inContact.delete(id)
     }
     for (const shard of this.#others) {
       const leader = table.view(shard)?.leader ?? null
@@ -290,11 +294,12 @@ export class Gossip {
     this.#forgetSilentLeaders()
     this.stalledMs()
     this.#adoptEviction(undefined)
+    replica.members.usedShardsProtocol = this.#usedShardsProtocol
     // A server that does not know this one as a member sends beacons only on request.
     // A probe of a silent server is twice as long as a beacon, so a large cluster skips every other.
     const mayProbe = intervalMs < most || this.#tickCount % 2 === 1
     for (const id of receivers) {
-      if (mayProbe || this.#isOlder.has(id)) this.#send(id, !this.isLive(id, 1.25 * intervalMs))
+      if (mayProbe || this.#inContact.has(id)) this.#send(id, !this.isLive(id, 1.25 * intervalMs))
     }
     this.#askThirdParty()
     this.#requested.clear()
@@ -337,28 +342,21 @@ export class Gossip {
     }
   }
 
-  #needsDatagrams(to: ServerId): boolean {
-    return this.#options.protocol < SINCE.smallDatagrams || this.#isOlder.get(to) === true
-  }
-
-  /** Sends a beacon, or what takes its place for an older or unknown version. */
+  /** Sends a beacon, or introduces this server to one that has sent nothing lately. */
   #send(to: ServerId, asks: boolean, wants = 0): void {
     const { self: from, address, protocol, send } = this.#options
-    if (this.#needsDatagrams(to)) {
-      send({ type: 'shards', from, to, protocol, asks: asks || wants !== 0, views: [this.ownView] })
-    } else if (this.#isOlder.has(to)) {
+    if (this.#inContact.has(to)) {
       send({ type: 'beacon', from, to, summary: this.ownView, asks, wants })
     } else send({ type: 'shards', from, to, address, protocol, asks: true, views: [] })
   }
 
   /** Sends this server's own view, and those of the shards in the bit mask `wants`. */
   #sendViews(to: ServerId, wants: number): void {
-    const { self: from, protocol, table, replica, send } = this.#options
+    const { self: from, table, replica, send } = this.#options
     const others = table.views.filter(({ group }) => wants & (1 << shardOfGroup(group)))
     const own = replica.machine.config.eviction
     const eviction = isNewer(own, this.#eviction) ? own : this.#eviction
-    const type = this.#needsDatagrams(to) ? 'shards' : 'views'
     const [views, memory] = [[this.ownView, ...others], this.#ownMemory]
-    send({ type, from, to, protocol, asks: false, views, eviction, memory })
+    send({ type: 'views', from, to, asks: false, views, eviction, memory })
   }
 }

@@ -35,7 +35,7 @@ const UNUSED = { isFetched: false, accessedS: 0 }
 type Items = readonly KeyedItem[]
 
 const HEADER: KeystoreHeader = {
-  format: 2,
+  format: 3,
   clusterId: 'cluster-1',
   group: 0,
   index: 42,
@@ -72,8 +72,6 @@ const SMALL: Items = [
   ['empty', item('', { expiresAtMs: 1_700_000_009_000, marks: STALE | WON })],
   ['other', item('end 00000000\n', { flags: 2 ** 32 - 1, casUnique: 2n ** 64n - 1n })],
 ]
-
-const SMALLEST: Items = [['key', item('hello')]]
 
 test('a missing file reads as null', async () => {
   expect(await read(await emptyDisk(DIRECTORY))).toBeNull()
@@ -227,62 +225,58 @@ describe('round trip', () => {
   })
 })
 
+const configJson = JSON.stringify(HEADER.config)
+
+/** A file of such a first line and such lines of items. */
+function fileOf(first: string, lines: string): Buffer {
+  const text = Buffer.concat([Buffer.from(checkedLine(first)), Buffer.from(lines, 'latin1')])
+  return Buffer.concat([text, Buffer.from(`end ${crcHex(crc32(text))}\n`)])
+}
+
+const FORMAT_1 = fileOf(
+  `keystore 1 cluster-1 0 42 3 1700000000123 2 ${configJson}`,
+  'key 7 0 41 5\r\nhello\r\nb 0 1700000009000 1 0\r\n\r\n',
+)
+const MARKED_LINES = 'key 7 0 41 3 5\r\nhello\r\nb 0 1700000009000 18446744073709551615 0 0\r\n\r\n'
+const [FORMAT_2, FORMAT_3] = [2, 3].map((format) =>
+  fileOf(
+    `keystore ${format} cluster-1 0 42 3 1700000000123 1700000005000 2 ${configJson}`,
+    MARKED_LINES,
+  ),
+) as [Buffer, Buffer]
+
+async function withFile(file: Buffer): Promise<MemoryDisk> {
+  const disk = await emptyDisk(DIRECTORY)
+  disk.put(PATH, file)
+  return disk
+}
+
 describe('formats', () => {
-  const OLD_HEADER: KeystoreHeader = { ...HEADER, format: 1, flushAtMs: 0 }
-  const OLD_ITEMS: Items = [
-    ['key', item('hello', { flags: 7, casUnique: 41 })],
-    ['b', item('', { expiresAtMs: 1_700_000_009_000 })],
+  const MARKED: Items = [
+    ['key', item('hello', { flags: 7, casUnique: 41, marks: STALE | WON })],
+    ['b', item('', { expiresAtMs: 1_700_000_009_000, casUnique: 2n ** 64n - 1n })],
   ]
-  const configJson = JSON.stringify(HEADER.config)
 
-  /** A file of such a first line and such lines of items. */
-  function fileOf(first: string, lines: string): Buffer {
-    const text = Buffer.concat([Buffer.from(checkedLine(first)), Buffer.from(lines, 'latin1')])
-    return Buffer.concat([text, Buffer.from(`end ${crcHex(crc32(text))}\n`)])
-  }
-
-  const OLD_FILE = fileOf(
-    `keystore 1 cluster-1 0 42 3 1700000000123 2 ${configJson}`,
-    'key 7 0 41 5\r\nhello\r\nb 0 1700000009000 1 0\r\n\r\n',
-  )
-
-  test('format 2 stores the pending flush, item state bits and 64-bit CAS uniques', async () => {
-    const items: Items = [
-      ['key', item('hello', { flags: 7, casUnique: 41, marks: STALE | WON })],
-      ['b', item('', { expiresAtMs: 1_700_000_009_000, casUnique: 2n ** 64n - 1n })],
-    ]
-    const file = fileOf(
-      `keystore 2 cluster-1 0 42 3 1700000000123 1700000005000 2 ${configJson}`,
-      'key 7 0 41 3 5\r\nhello\r\nb 0 1700000009000 18446744073709551615 0 0\r\n\r\n',
-    )
-    expect((await written(items)).bytes(PATH).toString()).toBe(file.toString())
+  test('format 3 is written, even under a header that was read in another format', async () => {
+    const disk = await written(MARKED, { ...HEADER, format: 2 })
+    expect(disk.bytes(PATH).toString()).toBe(FORMAT_3.toString())
   })
 
-  test('format 1 is written unchanged', async () => {
-    const disk = await written(OLD_ITEMS, OLD_HEADER)
-    expect(disk.bytes(PATH).toString()).toBe(OLD_FILE.toString())
+  test('format 2 is read with its pending flush, item state bits and 64-bit CAS uniques', async () => {
+    const header = { ...HEADER, format: 2 }
+    expect(await read(await withFile(FORMAT_2))).toEqual({ header, items: MARKED })
   })
 
   test('format 1 is read with no state bits and no pending flush', async () => {
-    const disk = await emptyDisk(DIRECTORY)
-    disk.put(PATH, OLD_FILE)
-    expect(await read(disk)).toEqual({ header: OLD_HEADER, items: OLD_ITEMS })
-    expect(await readKeystoreHeader(disk, PATH)).toEqual(OLD_HEADER)
+    const header = { ...HEADER, format: 1, flushAtMs: 0 }
+    const items = [
+      ['key', item('hello', { flags: 7, casUnique: 41 })],
+      ['b', item('', { expiresAtMs: 1_700_000_009_000 })],
+    ]
+    const disk = await withFile(FORMAT_1)
+    expect(await read(disk)).toEqual({ header, items })
+    expect(await readKeystoreHeader(disk, PATH)).toEqual(header)
   })
-
-  test.each([
-    ['marks', OLD_HEADER, [['a b', item('')]]],
-    ['a pending flush', { ...OLD_HEADER, flushAtMs: 1 }, OLD_ITEMS],
-    ['marks', OLD_HEADER, [['k', item('', { marks: STALE })]]],
-    ['a CAS unique past 2^53', OLD_HEADER, [['k', item('', { casUnique: 2n ** 53n })]]],
-  ] as [string, KeystoreHeader, Items][])(
-    'format 1 is not written with %s',
-    async (what, header, items) => {
-      const disk = await written(SMALL)
-      await expect(write(disk, header, items)).rejects.toThrow(`cannot store ${what}`)
-      expect(await read(disk)).toEqual({ header: HEADER, items: SMALL })
-    },
-  )
 
   test.each([
     ['an unknown format', `keystore 4 cluster-1 0 42 3 5 0 0 ${configJson}`, ''],
@@ -339,22 +333,20 @@ describe('the first line alone', () => {
 
 describe('corruption', () => {
   test.each([
-    [1, SMALLEST, { ...HEADER, format: 1, flushAtMs: 0 }],
-    [2, SMALL, HEADER],
-  ] as [number, Items, KeystoreHeader][])(
-    'of any bit of format %d is detected',
-    async (_, items, header) => {
-      const disk = await written(items, header)
-      const { length } = disk.bytes(PATH)
-      for (let offset = 0; offset < length; offset++) {
-        for (let bit = 0; bit < 8; bit++) {
-          const damaged = disk.crash(KEEP)
-          damaged.flipBit(PATH, offset, bit)
-          await expect(read(damaged)).rejects.toThrow(KeystoreCorruptError)
-        }
+    [1, () => withFile(FORMAT_1)],
+    [2, () => withFile(FORMAT_2)],
+    [3, () => written(SMALL)],
+  ])('of any bit of format %d is detected', async (_, create) => {
+    const disk = await create()
+    const { length } = disk.bytes(PATH)
+    for (let offset = 0; offset < length; offset++) {
+      for (let bit = 0; bit < 8; bit++) {
+        const damaged = disk.crash(KEEP)
+        damaged.flipBit(PATH, offset, bit)
+        await expect(read(damaged)).rejects.toThrow(KeystoreCorruptError)
       }
-    },
-  )
+    }
+  })
 
   test('of any significant byte is detected', async () => {
     const disk = await written(SMALL)

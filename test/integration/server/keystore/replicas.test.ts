@@ -5,11 +5,7 @@
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { CommandReply } from '../../../../src/protocol/memcached/replies.ts'
-import {
-  formatFor,
-  readKeystore,
-  writeKeystore,
-} from '../../../../src/server/keystore/keystore-file.ts'
+import { readKeystore, writeKeystore } from '../../../../src/server/keystore/keystore-file.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 import { emptyDisk } from '../../../support/io/memory-disk.ts'
@@ -89,7 +85,7 @@ async function copyOf(machine: StateMachine, config: Config): Promise<StateMachi
   const { appliedIndex: index, timeMs, flushAtMs, items } = machine
   const header = { clusterId: 'c', group: 0, term: 1, index, timeMs, flushAtMs, config }
   const view = items.view()
-  await writeKeystore(disk, DIRECTORY, { format: formatFor(config), ...header }, view)
+  await writeKeystore(disk, DIRECTORY, header, view)
   view.close()
   const copy = new StateMachine()
   const read = await readKeystore(disk, `${DIRECTORY}/keystore`, (key, item) => {

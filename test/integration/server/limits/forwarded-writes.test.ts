@@ -20,8 +20,8 @@ test.each(['', 'by 513 1 0 1\r\n', 'once 513 1 0\r\n', 'by 513 1 0 1\r\nonce 513
 )
 
 /** Three servers with items, whose disks then have as much free as is said. */
-async function filled(freeBytes: number, protocol: number): Promise<ThreeNodes> {
-  const world = new ThreeNodes(await createDisks({ ...CONFIG, protocol }), {
+async function filled(freeBytes: number): Promise<ThreeNodes> {
+  const world = new ThreeNodes(await createDisks(CONFIG), {
     segmentBytes: 1_000_000,
   })
   for (const id of IDS) {
@@ -29,7 +29,6 @@ async function filled(freeBytes: number, protocol: number): Promise<ThreeNodes> 
     if (!disk) throw new Error('no disk')
     disk.freeBytes = async () => 100 * DATA_BYTES
     disk.sizeBytes = async () => 8 * RESERVE
-    world.protocols.set(id, protocol)
     await world.start(id)
   }
   world.node('a').admin.campaign()
@@ -46,20 +45,17 @@ function followerOf(world: ThreeNodes): string {
   return IDS.find((id) => world.node(id) !== world.leader) ?? ''
 }
 
-test.each([6, 10])(
-  'deletes through a follower free space on full disks, protocol %d',
-  async (protocol) => {
-    const world = await filled(1.5 * RESERVE, protocol)
-    const kinds = new Set<string>()
-    for (let at = 0; at < 300 && !kinds.has('unknown'); at++) {
-      kinds.add((await write(world, followerOf(world), `delete small${at}\r\n`)).kind)
-    }
-    expect([...kinds]).toEqual(['applied'])
-  },
-)
+test('deletes through a follower free space on full disks', async () => {
+  const world = await filled(1.5 * RESERVE)
+  const kinds = new Set<string>()
+  for (let at = 0; at < 300 && !kinds.has('unknown'); at++) {
+    kinds.add((await write(world, followerOf(world), `delete small${at}\r\n`)).kind)
+  }
+  expect([...kinds]).toEqual(['applied'])
+})
 
-test.each([6, 10])('writes refused for lack of space use none, protocol %d', async (protocol) => {
-  const world = await filled(1.5 * RESERVE, protocol)
+test('writes refused for lack of space use none', async () => {
+  const world = await filled(1.5 * RESERVE)
   await write(world, followerOf(world), 'delete key1\r\n')
   await world.advance(2_000)
   const lastIndex = world.leader?.raft.log.lastIndex
@@ -73,21 +69,18 @@ test.each([6, 10])('writes refused for lack of space use none, protocol %d', asy
   expect(world.leader?.raft.log.lastIndex).toBeLessThanOrEqual((lastIndex ?? 0) + 1)
 })
 
-test.each([6, 10])(
-  'refused writes do not block deletes and reads, protocol %d',
-  async (protocol) => {
-    const world = await filled(1.5 * RESERVE, protocol)
-    for (let at = 0; at < 300; at++) {
-      const { kind } = await write(world, followerOf(world), 'set k 0 0 1\r\n1\r\n')
-      if (kind === 'unknown') break
-    }
-    const leader = IDS.find((id) => world.node(id) === world.leader) ?? ''
-    expect.soft(await write(world, leader, 'delete key1\r\n')).toMatchObject({ reply: 'DELETED' })
-    world.node(followerOf(world)).admin.campaign()
-    await world.advance(5_000)
-    const failures: (string | null)[] = []
-    world.leader?.barrier(readerOf((failure) => void failures.push(failure)))
-    await world.until(() => failures.length > 0)
-    expect(failures).toEqual([null])
-  },
-)
+test('refused writes do not block deletes and reads', async () => {
+  const world = await filled(1.5 * RESERVE)
+  for (let at = 0; at < 300; at++) {
+    const { kind } = await write(world, followerOf(world), 'set k 0 0 1\r\n1\r\n')
+    if (kind === 'unknown') break
+  }
+  const leader = IDS.find((id) => world.node(id) === world.leader) ?? ''
+  expect.soft(await write(world, leader, 'delete key1\r\n')).toMatchObject({ reply: 'DELETED' })
+  world.node(followerOf(world)).admin.campaign()
+  await world.advance(5_000)
+  const failures: (string | null)[] = []
+  world.leader?.barrier(readerOf((failure) => void failures.push(failure)))
+  await world.until(() => failures.length > 0)
+  expect(failures).toEqual([null])
+})

@@ -1,26 +1,13 @@
 /** All commands in a cluster of three: which servers accept them, and the resulting state. */
 import { describe, expect, test } from 'vitest'
-import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL, PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { configProtocol } from '../../../../src/server/raft/config.ts'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
 import { CONFIG, createDisks, IDS, ThreeNodes, write } from '../../../support/server/three-nodes.ts'
 
-async function start(
-  config = CONFIG,
-  old: readonly string[] = [],
-  spoken = 6,
-): Promise<ThreeNodes> {
+async function start(config = CONFIG): Promise<ThreeNodes> {
   const world = new ThreeNodes(await createDisks(config))
-  for (const id of old) world.protocols.set(id, spoken)
   await world.startAll()
-  return world
-}
-
-/** The configuration keeps its protocol version as long as member `c` is down. */
-async function startWithMemberDown(config: typeof CONFIG): Promise<ThreeNodes> {
-  const world = new ThreeNodes(await createDisks(config))
-  for (const id of ['a', 'b']) await world.start(id)
-  await world.until(() => world.leader !== undefined)
   return world
 }
 
@@ -114,75 +101,32 @@ describe('concurrent writes', () => {
     expect(new Set(outcomes.map(({ kind }) => kind))).toEqual(new Set(['applied']))
     expect(new Set(outcomes.map((one) => one.kind === 'applied' && one.index)).size).toBe(20)
   })
-
-  test('are one entry each while the configuration does not allow batching', async () => {
-    const world = await startWithMemberDown({ ...CONFIG, protocol: 4 })
-    const id = leader(world).raft.id
-    const before = leader(world).raft.log.lastIndex
-    const outcomes = await writeAll(world, Array(5).fill(id))
-    expect(outcomes.map((one) => one.kind === 'applied' && one.index - before)).toEqual([
-      1, 2, 3, 4, 5,
-    ])
-  })
 })
 
-describe('a server of an older version among the members', () => {
-  const { protocol: _, ...OLD } = CONFIG
-  const WHY = /^the cluster has servers of an older version that do not know this/
+describe('the recorded protocol', () => {
+  const recordedAt = (world: ThreeNodes, id: string) => configProtocol(world.node(id).raft.config)
 
-  test('keeps later commands disabled in the first configuration while it is down', async () => {
-    const world = await startWithMemberDown(OLD)
-    for (const id of ['a', 'b']) {
-      expect(await write(world, id, 'set n 0 0 1\r\n1\r\n')).toMatchObject({ reply: 'STORED' })
-      expect(await write(world, id, 'cas n 0 0 1 0\r\n2\r\n')).toMatchObject({ reply: 'EXISTS' })
-      for (const command of ['incr n 1', 'delete n stale', 'get n exptime=5', 'flush_all 0']) {
-        expect(await write(world, id, `${command}\r\n`)).toEqual({
-          kind: 'notStored',
-          why: expect.stringMatching(WHY),
-        })
-      }
-    }
-    const refused = { isDone: false, why: expect.stringMatching(WHY) }
-    expect(leader(world).admin.changeSetting('item-size', '2048')).toEqual(refused)
-    expect(leader(world).admin.changeSetting('reads', 'lease')).toEqual(refused)
-    expect(leader(world).admin.changeSetting('reads', 'quorum')).toEqual({
-      isDone: true,
-      why: 'quorum',
-    })
+  test('becomes the oldest that a peer may speak while a member is down, and the newest with it', async () => {
+    const { protocol: _, ...first } = CONFIG
+    const world = new ThreeNodes(await createDisks(first))
+    for (const id of ['a', 'b']) await world.start(id)
+    await world.until(() => world.leader !== undefined)
+    expect(await write(world, 'a', 'set n 0 0 1\r\n1\r\n')).toMatchObject({ reply: 'STORED' })
+    expect(await write(world, 'b', 'incr n 1\r\n')).toMatchObject({ reply: '2' })
     await world.advance(2_000)
-    expect(configProtocol(leader(world).raft.config)).toBe(2)
-    expect(leader(world).machine.get('n')?.value.toString()).toBe('1')
+    expect(recordedAt(world, 'a')).toBe(OLDEST_PEER_PROTOCOL)
 
     await world.start('c')
-    await world.until(() => world.leader !== undefined)
-    await world.until(() =>
-      IDS.every((id) => configProtocol(world.node(id).raft.config) === PROTOCOL),
-    )
-    for (const id of IDS) {
-      expect(await write(world, id, 'incr n 1\r\n')).toMatchObject({ kind: 'applied' })
-    }
-    expect(await valuesAt(world, 'n')).toEqual(['4', '4', '4'])
+    await world.until(() => IDS.every((id) => recordedAt(world, id) === PROTOCOL))
+    expect(await valuesAt(world, 'n')).toEqual(['2', '2', '2'])
   })
 
-  test('blocks commands that it does not know, on every server', async () => {
-    const world = await start({ ...OLD, protocol: 6 }, ['c'], 6)
-    await write(world, 'a', 'set k 0 30 1\r\nx\r\n')
-    for (const id of IDS) {
-      expect(await write(world, id, 'set k 0 0 1 keep\r\ny\r\n')).toEqual({
-        kind: 'notStored',
-        why: expect.stringMatching(WHY),
-      })
-      expect(await write(world, id, 'touch k 30\r\n')).toMatchObject({ reply: 'TOUCHED' })
-    }
-    expect(await valuesAt(world, 'k')).toEqual(['x', 'x', 'x'])
-  })
-
-  test('once all members speak the later version, the configuration records it permanently', async () => {
-    const world = await start(OLD)
-    await world.until(() => configProtocol(leader(world).raft.config) === PROTOCOL)
-    world.protocols.set('c', 6)
+  test('never goes back', async () => {
+    const world = await start({ ...CONFIG, protocol: OLDEST_PEER_PROTOCOL })
+    await world.until(() => recordedAt(world, 'a') === PROTOCOL)
+    world.protocols.set('c', OLDEST_PEER_PROTOCOL)
     await world.advance(2_000)
-    expect(await write(world, 'a', 'incr n 1\r\n')).toMatchObject({ reply: 'NOT_FOUND' })
+    expect(recordedAt(world, 'a')).toBe(PROTOCOL)
   })
 })
 

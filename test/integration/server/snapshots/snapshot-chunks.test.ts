@@ -21,7 +21,7 @@ const PATH = `${GROUP}/keystore`
 const PIECE_BYTES = 1_000
 const STEP_MS = 100
 const HEADER: KeystoreHeader = {
-  format: 2,
+  format: 3,
   clusterId: 'c',
   group: 0,
   index: 900,
@@ -112,21 +112,18 @@ class Transfer {
   }
 }
 
-test.each([HEADER, { ...HEADER, format: 1 } as const])(
-  'the whole file arrives in chunks, each sent once, in format $format',
-  async (header) => {
-    const transfer = new Transfer()
-    const bytes = await transfer.prepare(100, header)
-    transfer.sender.start('b')
-    await transfer.run(5_000)
-    expect(transfer.events).toEqual(['received', 'ended'])
-    expect(transfer.received?.header).toEqual(header)
-    expect(transfer.received?.bytes).toBe(bytes)
-    expect(transfer.to.bytes(`${GROUP}/snapshot`)).toEqual(transfer.from.bytes(PATH))
-    const count = Math.ceil(bytes / PIECE_BYTES)
-    expect(transfer.pieces).toEqual(Array.from({ length: count }, (_, at) => at * PIECE_BYTES))
-  },
-)
+test('the whole file arrives in chunks, each sent once', async () => {
+  const transfer = new Transfer()
+  const bytes = await transfer.prepare(100)
+  transfer.sender.start('b')
+  await transfer.run(5_000)
+  expect(transfer.events).toEqual(['received', 'ended'])
+  expect(transfer.received?.header).toEqual(HEADER)
+  expect(transfer.received?.bytes).toBe(bytes)
+  expect(transfer.to.bytes(`${GROUP}/snapshot`)).toEqual(transfer.from.bytes(PATH))
+  const count = Math.ceil(bytes / PIECE_BYTES)
+  expect(transfer.pieces).toEqual(Array.from({ length: count }, (_, at) => at * PIECE_BYTES))
+})
 
 test('the transfer resumes after an interruption', async () => {
   const transfer = new Transfer()

@@ -19,9 +19,9 @@ async function heldBytes(): Promise<number> {
 
 const BYTES = 1_000_000
 
-async function heldAfter(protocol: number): Promise<number> {
+async function heldAfterTimeouts(): Promise<number> {
   const member = await Member.start()
-  await member.joinVoters('b', 1, protocol)
+  await member.joinVoters('b', 1)
   const write = (bytes: number) => {
     const set = Buffer.from(`set k 0 0 ${bytes}\r\n${'x'.repeat(bytes)}\r\n`)
     member.replica.write(
@@ -50,6 +50,6 @@ async function heldAfter(protocol: number): Promise<number> {
   return (await heldBytes()) - before
 }
 
-test.each([6, 10])('timed-out writes use no memory, protocol %d', async (protocol) => {
-  expect(await heldAfter(protocol)).toBeLessThan(10 * BYTES)
+test('timed-out writes use no memory', async () => {
+  expect(await heldAfterTimeouts()).toBeLessThan(10 * BYTES)
 })

@@ -66,7 +66,6 @@ export const INVARIANTS = [
   // The scripts of the presets, and faults
   'a member stops once its files are gone',
   'no second cluster forms',
-  'an older member understands every message',
   'an acknowledged fill is applied with its entry',
   'pipelined requests take effect in order',
   'bounded queues',

@@ -19,7 +19,6 @@ import {
   rangesOf,
 } from '../../../../src/protocol/cluster/shard-map.ts'
 import type { Plan, ShardState } from '../../../../src/protocol/cluster/shard-state.ts'
-import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import type { ShardView } from '../../../../src/server/peers/peer-messages.ts'
 import {
   hasEnded,
@@ -69,7 +68,7 @@ class Group {
   commit(state: ShardState): void {
     const stateIndex = this.history.length + 1
     const raft = { term: 1, leader: this.id, configIndex: 1, members: [] }
-    this.history.push({ ...raft, group: this.id, state, stateIndex, flush: 0, protocol: PROTOCOL })
+    this.history.push({ ...raft, group: this.id, state, stateIndex, flush: 0 })
   }
 
   /** The other shards, as `ShardRouter` passes them to the planner. */

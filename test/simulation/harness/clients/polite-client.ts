@@ -18,8 +18,6 @@ export type Send = (key: string, value: string | null, done: (error: string | nu
 
 export interface PoliteOptions {
   readonly health: ShardHealth
-  /** Whether a write may lack a sequence number, and so fail with any server that it reaches. */
-  readonly mayLackNumber: boolean
   readonly onWrong: (checker: Invariant, what: string) => void
 }
 
@@ -42,14 +40,14 @@ export class PoliteClient {
 
   #next(): void {
     const { world } = this.#cluster
-    const { health, mayLackNumber, onWrong } = this.#options
+    const { health, onWrong } = this.#options
     if (this.isStopped) return
     const key = world.pick(POLITE_KEYS)
     const value = world.chance(0.5) ? 'v'.repeat(world.chance(0.2) ? 30_000 : 10) : null
     const startMs = world.nowMs
     this.isIdle = false
     const judge = (error: string): void => {
-      if ((value !== null && mayLackNumber) || !health.isHealthySince(key, startMs)) return
+      if (!health.isHealthySince(key, startMs)) return
       const request = `${value === null ? 'get' : 'set'} ${key} at ${startMs.toFixed(1)}`
       onWrong('a healthy shard serves polite clients', `${this.#name}: ${request}: ${error}`)
     }

@@ -11,13 +11,9 @@ export async function started(
   shards = 1,
   serverCount = 3 * shards,
   settings: Partial<Settings> = {},
-  protocol?: number,
 ): Promise<Scenario> {
-  const prepare = ({ servers }: SmallCluster): void => {
-    if (protocol) for (const server of servers) server.overrides = { protocol }
-  }
   const scenario = await new Scenario(
-    new SmallCluster(prepare, settings, 1, shards, serverCount),
+    new SmallCluster(() => {}, settings, 1, shards, serverCount),
   ).ready()
   const { cluster } = scenario
   await configure(cluster, 'eviction keep session:')

@@ -8,6 +8,7 @@ import {
 import { Balancer } from '../../../../src/lb/lb.ts'
 import { shardOfGroup } from '../../../../src/protocol/cluster/shard-map.ts'
 import { DROP_REASONS } from '../../../../src/protocol/cluster/status.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import type { Limits, SlownessRules } from '../../../../src/server/limits/capacity-rules.ts'
 import { DEFAULT_TIMING, type RaftTiming } from '../../../../src/server/raft/raft.ts'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
@@ -167,9 +168,8 @@ export interface Settings {
   readonly segmentBytes: number
   readonly snapshotChunkBytes: number
   readonly scrubIntervalMs: number
-  /** Fraction of servers that use `oldProtocol` until they are upgraded. */
+  /** Fraction of servers that speak the previous release's protocol until they are upgraded. */
   readonly oldRatio: number
-  readonly oldProtocol: number
   readonly limits: Limits
   /** See RaftTiming; a small value makes appends overlap. */
   readonly batchBytes: number
@@ -326,10 +326,9 @@ export class ServerProcess extends Process {
     const { name } = this.host
     const { epoch } = this.host
     const { evictAfterMs, segmentBytes, snapshotChunkBytes, scrubIntervalMs } = this.#settings
-    const { limits, oldProtocol, batchBytes, requestTimeoutMs, slowness } = this.#settings
+    const { limits, batchBytes, requestTimeoutMs, slowness } = this.#settings
     const { clientMemoryBytes, connectionsMax, timing = 'slowed' } = this.#settings
     const zone = this.#settings.zoneOf?.(name)
-    if (this.#isOld || this.overrides.protocol) this.network.olderHosts.add(name)
     const options: ServerOptions = {
       io,
       logger: this.logger(),
@@ -343,7 +342,7 @@ export class ServerProcess extends Process {
       requestTimeoutMs,
       timing: { ...TIMINGS[timing], batchBytes },
       membership: { evictAfterMs, votersMax: 5 },
-      ...(this.#isOld ? { protocol: oldProtocol } : {}),
+      ...(this.#isOld ? { protocol: OLDEST_PEER_PROTOCOL } : {}),
       ...(clientMemoryBytes === undefined ? {} : { clientMemoryBytes }),
       ...(connectionsMax === undefined ? {} : { connectionsMax }),
       ...(zone === undefined ? {} : { zone }),

@@ -28,7 +28,6 @@ export const SETTINGS: Settings = {
   snapshotChunkBytes: 100_000,
   scrubIntervalMs: 1_000_000,
   oldRatio: 0,
-  oldProtocol: 6,
   batchBytes: 256 * 1024,
 }
 

@@ -1,4 +1,5 @@
 /** Changes of a token cluster's machines. Each happens amid faults, with crashes aimed at its steps. */
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import type { Machine } from '../clusters/token-machine.ts'
 import { heal } from '../faults/heal.ts'
 import type { Site } from './site.ts'
@@ -104,4 +105,19 @@ function positionOf({ id, group, replica, server }: Machine): number {
   const { config, commitIndex } = replica.raft.log
   const index = config?.index ?? 0
   return 3 * (index + 1) + Number(index <= commitIndex) + Number(server?.isStopped === true)
+}
+
+/** The machines have run the previous release. The last upgrade lets the leader record this protocol. */
+export async function upgradeInTurn(site: Site): Promise<void> {
+  for (const machine of [...site.machines]) {
+    machine.olderProtocol = undefined
+    machine.images.length = 0
+    machine.stopCleanly(100)
+    await site.world.runFor(2_000)
+    await site.checkHealthy()
+  }
+  await site.until(() => {
+    const recorded = site.leader?.replica?.machine.config.protocol
+    return recorded === PROTOCOL ? null : `the cluster records protocol ${recorded}`
+  })
 }

@@ -113,26 +113,6 @@ export async function replaceSoleVoter(site: Site): Promise<void> {
   for (const machine of site.machines) machine.token = site.token
 }
 
-/** A clone of the new version starts while its original is down, and the other members are older. */
-export async function cloneBeforeUpgrade(site: Site): Promise<void> {
-  const { world } = site
-  const older = [...site.machines]
-  const image = freshImage(world.pick(older))
-  site.reboot(image.machine, CLAIM_MS)
-  const clone = addClone(site, image)
-  forbidId(site, [clone], image.id)
-  await world.runFor(CLAIM_MS)
-  for (const machine of older) {
-    machine.olderProtocol = undefined
-    machine.images.length = 0
-    machine.kill(100)
-    await world.runFor(2_000)
-  }
-  await site.checkHealthy()
-  site.onEvent = () => {}
-  clone.token = site.token
-}
-
 /** The image is from before the recovery, so it may have writes that the survivor lacked. */
 export async function cloneAfterRecovery(site: Site): Promise<void> {
   const image = freshImage(site.world.pick(site.machines))

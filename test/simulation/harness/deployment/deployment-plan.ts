@@ -54,14 +54,14 @@ export function drawTokenPlan(dice: Dice): Drawn<DeploymentPlan> {
   const names = Object.keys(STEPS) as StepName[]
   const steps: StepName[] = []
   const startsOlder = servers === 3 && dice.chance(0.05)
-  let count = startsOlder ? servers + 1 : servers
+  let count = servers
   for (let left = dice.integer(1, 3); left > 0; left--) {
     const name = dice.weighted(names.map((each) => [STEPS[each].weightAt(count), each] as const))
     steps.push(name)
     count = STEPS[name].countAfter?.(count) ?? count
   }
   steps.splice(dice.integer(0, steps.length), 0, 'nothing')
-  if (startsOlder) steps.unshift('clone before an upgrade')
+  if (startsOlder) steps.unshift('rolling upgrade')
   const isBroken = count > 2 && dice.chance(0.4)
   const breakage = isBroken ? dice.pick(Object.keys(BREAKAGES) as Breakage[]) : null
   return drawPlan(dice, { kind: 'token', servers, shards: 1, balancers: 0 }, steps, breakage)

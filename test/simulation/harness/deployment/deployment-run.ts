@@ -9,7 +9,7 @@
 
 import { seenByLeader } from '../../../../src/admin/machines.ts'
 import { toleranceOf } from '../../../../src/admin/tolerance.ts'
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { totalOf } from '../../../../src/server/keystore/merged-items.ts'
 import { whyDifferent } from '../checks/convergence.ts'
 import { fail } from '../checks/invariants.ts'
@@ -63,7 +63,7 @@ export class DeploymentRun {
     const { topology, steps, breakage } = this.#plan
     world.settlePromisesEvery(PROMISES_MS)
     const first = site.add(null)
-    if (steps[0] === 'clone before an upgrade') first.olderProtocol = SINCE.clones - 1
+    if (steps[0] === 'rolling upgrade') first.olderProtocol = OLDEST_PEER_PROTOCOL
     await site.checkHealthy()
     await this.#fill()
     if (topology.kind === 'token') await this.#grow(first)

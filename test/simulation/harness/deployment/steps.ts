@@ -87,7 +87,7 @@ const ROWS = {
     weightAt: (count) => (count === 2 ? 3 : 0),
   },
   // No cluster can be downgraded, so a plan can only begin with this step.
-  'clone before an upgrade': { take: clones.cloneBeforeUpgrade, weightAt: () => 0 },
+  'rolling upgrade': { take: changes.upgradeInTurn, weightAt: () => 0 },
   'clone after a recovery': {
     take: clones.cloneAfterRecovery,
     isLossy: true,

@@ -107,8 +107,8 @@ export class SimNetwork {
   readonly exactDelays = new Map<string, number>()
   /** Bandwidth of each stream to these hosts, in bytes per millisecond. */
   readonly thinTo = new Map<string, number>()
-  /** Hosts that have run an older version. Only their datagrams may exceed the size limit. */
-  readonly olderHosts = new Set<string>()
+  /** Hosts whose datagrams may exceed the size limit. */
+  readonly unlimitedHosts = new Set<string>()
   readonly addresses = new AddressPlan()
   readonly streams = new Set<SimStream>()
   /** Called for every datagram sent, even a lost one. @returns whether it is a vote message. */
@@ -245,8 +245,7 @@ export class SimNetwork {
 
   #sendDatagram(from: Host, local: Address, bytes: Uint8Array, to: Address): void {
     const { world, weather } = this
-    const isOlder = this.olderHosts.has(from.name) || this.olderHosts.has(to.host)
-    if (bytes.length > DATAGRAM_BYTES_MAX && !isOlder) {
+    if (bytes.length > DATAGRAM_BYTES_MAX && !this.unlimitedHosts.has(from.name)) {
       const start = Buffer.from(bytes).toString('latin1', 0, 100)
       world.soon(() =>
         fail('a datagram fits one packet', `${from.name}, ${bytes.length} bytes: ${start}`),

@@ -11,9 +11,11 @@ import { digestOf, fail } from '../checks/invariants.ts'
 import type { ServerProcess } from '../clusters/processes.ts'
 import type { World } from '../environment/world.ts'
 
+/** A form that the previous release does not know. */
+const NEW_FORM = 'c:{digits:1}'
 /** The changes take turns with these lists. They concern only keys that may vanish. */
 const FORMS: readonly Partial<EvictionLists>[] = [
-  { keepId: ['c:{hex:1}'], exceptSuffix: [] },
+  { keepId: [NEW_FORM], exceptSuffix: [] },
   { keepId: [], exceptSuffix: [] },
   { keepId: ['c:{alnum:1}', 'c:{base32:2}'], exceptSuffix: [':1'] },
 ]
@@ -89,7 +91,7 @@ export class EvictionChanges {
     this.#request(lists)
   }
 
-  /** Only the leader of shard 0 accepts the change, and only once all members support eviction. */
+  /** Only the leader of shard 0 accepts the change. */
   #request(lists: EvictionLists): void {
     if (this.isStopped) return
     const world = this.#world
@@ -97,14 +99,16 @@ export class EvictionChanges {
       // Cache mode refuses to turn eviction off.
       if (replica?.raft.config.cacheMode && lists.evict.length === 0) return true
       const { isDone, isRefused } = replica?.admin.changeEviction(lists) ?? {}
-      // Beside an older member, the forms are refused.
-      return (
-        isDone || (isRefused && Boolean(lists.keepId?.length) && !replica?.raft.config.shard?.index)
-      )
+      // Beside an older member, the new form is refused.
+      const isNew = lists.keepId?.includes(NEW_FORM)
+      return isDone || (isRefused && isNew && !replica?.raft.config.shard?.index)
     })
     for (const { host, replica } of this.#servers) {
       const config = replica?.raft.config
-      if (config?.eviction?.keepId && configProtocol(config) < SINCE.keyForms)
+      if (
+        config?.eviction?.keepId?.includes(NEW_FORM) &&
+        configProtocol(config) < SINCE.variableForms
+      )
         fail('no older member meets a form', host.name)
     }
     if (isDone) world.after(world.between(100, 4_000), () => this.#changeSettings())

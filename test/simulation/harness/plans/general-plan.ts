@@ -8,8 +8,6 @@ import { balanced, chosen, type Drawn, type Plan, type Setup, type Topology } fr
 
 /** Mostly three, as in production; larger clusters cost more time and find few more bugs. */
 const SERVER_COUNTS = [2, 3, 3, 3, 3, 4, 5, 5, 6, 7]
-/** The peer protocols of the releases. */
-const RELEASED_PROTOCOLS = [6, 10, 11, 12, 13, 14, 15, 16]
 /** Slow syncs leave time to lose a fill after its reply has arrived. */
 const CACHE_SYNC_MS = [5, 40] as const
 
@@ -70,8 +68,7 @@ export function drawGeneralPlan(dice: Dice): Drawn<GeneralPlan> {
       segmentBytes: dice.pick([1_000, 4_000, 16_000, SEGMENT_BYTES_MAX]),
       // A large snapshot in tiny chunks would take longer than a run.
       snapshotChunkBytes: dice.pick(hasMuchData ? [10_000, 100_000] : [100, 1_000, 100_000]),
-      oldRatio: isOld ? 0.5 : 0,
-      oldProtocol: dice.pick(RELEASED_PROTOCOLS),
+      oldRatio: dice.pick(isOld ? [0.3, 0.5, 0.7] : [0]),
       scrubIntervalMs: dice.pick([1_000, 10_000, 1_000_000]),
       batchBytes: dice.pick([0, 500, 256 * 1024]),
     },

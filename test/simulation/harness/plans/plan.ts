@@ -66,7 +66,7 @@ export type Action =
   | 'vacant address'
   | 'clone with an outdated token'
   | 'replaced sole voter'
-  | 'clone before an upgrade'
+  | 'rolling upgrade'
   | 'clone after a recovery'
   | 'shutdown after deaths'
   | 'overlapping shutdowns'

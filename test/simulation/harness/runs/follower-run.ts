@@ -3,7 +3,7 @@
  * leader acknowledges a forwarded fill, so that the fill, its reply or both are lost or late.
  */
 
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { GAP } from '../../../../src/protocol/commands/session-lines.ts'
 import type { Dice } from '../../../support/random.ts'
 import { whyDifferent, whyIncomplete } from '../checks/convergence.ts'
@@ -21,8 +21,6 @@ import { Driver, type SimulationResult, waitUntil } from './driver.ts'
 
 const FAULT_COUNT = 8
 const SYNC_MS = [2, 15] as const
-/** A read index with pending fills, or a batch that accepts early replies (peer-lines.ts). */
-const NEW_LINES = /readIndexResp \d+ \d+ \d+ \d+|runsAt \d+ \d+ \d+ [4-7] /
 
 interface FollowerPlan extends Plan {
   /** The faults at forwarded fills, in order. The cluster recovers after each. */
@@ -66,7 +64,7 @@ export class FollowerRun {
     for (const { host } of servers) host.syncDelayMs = host.usualSyncDelayMs = SYNC_MS
     if (plan.features.includes('older version')) {
       this.#older = world.pick(servers)
-      this.#older.overrides = { protocol: SINCE.followerFills - 1 }
+      this.#older.overrides = { protocol: OLDEST_PEER_PROTOCOL }
     }
     network.onSent = (bytes, _, stream) => {
       const sender = servers.find(({ host }) => host === stream?.host)
@@ -152,13 +150,8 @@ export class FollowerRun {
     await waitUntil(world, () => whyIncomplete(servers), { timeoutMs: 30_000 })
   }
 
-  /**
-   * No history shows these two faults: a simulated older member understands every message, and a fill
-   * that the log rejects looks like an evicted item.
-   */
+  /** No history shows this fault, because a fill that the log rejects looks like an evicted item. */
   #checkSent({ replica }: ServerProcess, text: string): void {
-    const [newLine] = (this.#older && NEW_LINES.exec(text)) ?? []
-    if (newLine) this.#driver.failLater('an older member understands every message', newLine)
     for (const response of text.split('runsResp ').slice(1)) {
       const [session, ...lines] = response.split('\n')
       for (const line of lines) {

@@ -1,5 +1,4 @@
 /** A short seed with `reads lease` or `cache-lease`, steady readers at every member, and faults aimed at the holders. */
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import type { Dice } from '../../../support/random.ts'
 import { whyDifferent, whyIncomplete } from '../checks/convergence.ts'
 import { holdsLease } from '../checks/holders.ts'
@@ -20,15 +19,13 @@ const SLOW_SYNC_MS = [20, 70] as const
 
 export function drawHolderPlan(dice: Dice): Drawn {
   const isCacheMode = dice.chance(0.8)
-  const kind = dice.between(0, 1)
-  const isForHits = isCacheMode && kind < 0.5
+  const isForHits = dice.chance(0.5) && isCacheMode
   const setup: Setup = {
     topology: balanced(dice.pick([3, 3, 3, 5])),
     timing: dice.pick(['shipped', 'shipped', 'slowed'] as const),
     features: chosen({
       leases: !isForHits,
       'cache leases': isForHits,
-      'older version': kind > 0.85,
       eviction: true,
       'cache mode': isCacheMode,
       'slow hardware': dice.chance(0.5),
@@ -57,9 +54,6 @@ export class HolderRun {
     this.#plan = plan
     this.#cluster = SmallCluster.of(plan, onTrace)
     this.#driver = new Driver(plan, this.#cluster)
-    const { world, servers } = this.#cluster
-    if (plan.features.includes('older version'))
-      world.pick(servers).overrides = { protocol: SINCE.quickFailover - 1 }
   }
 
   run(): Promise<SimulationResult> {

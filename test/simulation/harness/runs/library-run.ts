@@ -310,12 +310,7 @@ class Lane {
         )
       }
       const isEarly = tookMs < timeoutMs - 5 && timeoutMs > 2_000
-      if (
-        isEarly &&
-        !error.definite &&
-        error.code !== 'aborted' &&
-        !libraryRun.plan.settings?.oldRatio
-      ) {
+      if (isEarly && !error.definite && error.code !== 'aborted') {
         libraryRun.say(
           `${what} ${this.#key} failed after ${tookMs} of ${timeoutMs} ms: ${error.message}`,
         )

@@ -68,13 +68,12 @@ interface ProxyPlan extends Plan {
 export function drawProxyPlan(dice: Dice): Drawn<ProxyPlan> {
   const isCalm = dice.chance(0.5)
   const shards = dice.pick([1, 2, 2])
-  // Before all servers are upgraded, a write may lack a number, and then fail with its server.
   const isOld = shards === 1 && !isCalm && dice.chance(0.5)
   return {
     topology: balanced(3 * shards, shards),
     timing: 'slowed',
     features: chosen({ 'older version': isOld }),
-    settings: { oldRatio: isOld ? 0.5 : 0, oldProtocol: dice.pick([6, 10]) },
+    settings: { oldRatio: dice.pick(isOld ? [0.3, 0.7] : [0]) },
     clients: ['memcached', 'streaming', 'polite', 'noisy neighbours'],
     actions: chosen({ 'second cluster': !isCalm && dice.chance(0.5) }),
     faults: aimedFaults(isCalm ? CALM_FAULTS : [...HARSH_FAULTS, ...chosen({ upgrade: isOld })]),
@@ -182,8 +181,7 @@ export class ProxyRun {
     const cluster = this.#cluster
     const { io } = new ProgramIo(cluster.world, cluster, 'library')
     const library = await within(cluster, 5_000, connect(BALANCERS, { io }))
-    const mayLackNumber = this.#plan.features.includes('older version')
-    const options = { health: this.#health, mayLackNumber, onWrong: this.#onWrong }
+    const options = { health: this.#health, onWrong: this.#onWrong }
     return [
       new PoliteClient(cluster, 'library', throughLibrary(library), options),
       new PoliteClient(cluster, 'proxy', throughProxy(cluster, 'polite'), options),

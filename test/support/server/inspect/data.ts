@@ -100,7 +100,7 @@ export async function makeData(
   }
   const { keystore = { index: 4, term: 1 } } = made
   if (!keystore) return
-  const fields = { format: 2, flushAtMs: 0, timeMs: START_MS, config: CONFIG } as const
+  const fields = { flushAtMs: 0, timeMs: START_MS, config: CONFIG } as const
   const header = { clusterId, group: 0, ...fields, ...keystore }
   await writeKeystore(disk, group, header, foundItems(ITEMS))
 }

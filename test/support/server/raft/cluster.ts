@@ -145,6 +145,9 @@ export class RaftCluster {
         })
       case 'returnlease':
         return this.#act(id, (raft) => raft.returnLease())
+      case 'report':
+        for (const raft of this.cores) raft.timeReported(this.#server(id).raft?.logTimeMs ?? 0)
+        return
       case 'stepdown':
         return this.#act(id, (raft) => raft.stepDown())
       case 'lost':

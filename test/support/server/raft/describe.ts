@@ -6,6 +6,7 @@
  * An entry ID is `term/index`. A command that ends in `bytes=<n>` reports that size.
  */
 
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import type { Message } from '../../../../src/server/raft/messages.ts'
 import type { Config, Entry, EntryId, Payload } from '../../../../src/server/raft/types.ts'
 
@@ -30,7 +31,7 @@ function describePayload(payload: Payload): string {
   return payload.kind
 }
 
-/** `config(1 2 3 | 4 floor=3 reads=lease protocol=6)`: voters, then learners. Omits floor=2. */
+/** `config(1 2 3 | 4 floor=3 reads=lease protocol=6)`: voters, then learners. Omits the defaults. */
 export function describeConfig({ members, floor, reads, protocol }: Config): string {
   const voters = members.filter(({ voter }) => voter).map(({ id }) => id)
   const learners = members.filter(({ voter }) => !voter).map(({ id }) => id)
@@ -38,7 +39,7 @@ export function describeConfig({ members, floor, reads, protocol }: Config): str
   if (learners.length > 0) words.push('|', ...learners)
   if (floor !== 2) words.push(`floor=${floor}`)
   if (reads) words.push(`reads=${reads}`)
-  if (protocol) words.push(`protocol=${protocol}`)
+  if (protocol && protocol !== PROTOCOL) words.push(`protocol=${protocol}`)
   return `config(${words.join(' ')})`
 }
 
@@ -52,7 +53,7 @@ const CACHE_LEASES = {
 export function parseConfig(text: string): Config {
   let floor = 2
   let voter = true
-  let others: Partial<Config> = {}
+  let others: Partial<Config> = { protocol: PROTOCOL }
   const members: { id: string; voter: boolean }[] = []
   for (const word of text.split(' ').filter((part) => part !== '')) {
     if (word === '|') voter = false

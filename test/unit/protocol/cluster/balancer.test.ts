@@ -55,7 +55,7 @@ const TO_SERVER: readonly ToServer[] = [
   { type: 'registered', cluster: null, servers: [], place: 0 },
   { type: 'registered', cluster: 'c1', servers: [KNOWN, { ...KNOWN, id: 'b' }], place: 1 },
   { type: 'registered', cluster: 'c1', servers: [KNOWN], place: 0, refused: 'another cluster’s' },
-  { type: 'form', cluster: 'c1' },
+  { type: 'form', cluster: 'c1', founder: 'a', place: 0 },
   { type: 'lbHeartbeat' },
   { type: 'status' },
   { type: 'campaign' },

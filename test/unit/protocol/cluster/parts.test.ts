@@ -4,7 +4,6 @@ import { ClusterKeys } from '../../../../src/auth/cluster-keys.ts'
 import { seal, subkeyOf } from '../../../../src/auth/seal.ts'
 import {
   ackOf,
-  briefOf,
   encodeDatagram,
   expandAck,
   type Report,
@@ -81,7 +80,7 @@ const REPORT: Report = {
   appliedIndex: 1e12,
   requestCount: 1e12,
   runsMs: 1e11,
-  protocol: 11,
+  protocol: 18,
   life: '01234567',
   was: '01234567',
   hport: 65_535,
@@ -94,16 +93,10 @@ const REPORT: Report = {
   members: [{ ...ADDRESS, voter: true, note: null }],
 }
 
-test('a brief report fits in one datagram with the longest host names', () => {
-  const server = briefOf(REPORT)
-  const bytes = encodeDatagram({ type: 'register', server, place: 1, digest: 2 ** 32 - 1 })
-  expect(bytes.length).toBeLessThanOrEqual(CONTENT_BYTES_MAX)
-})
-
 test("a brief report keeps the same process's details, and a leader's members for its term", () => {
+  const { zone, ranges, members, ...brief } = REPORT
   const after = (changes: Partial<Report>) =>
-    withDetails(briefOf({ ...REPORT, ...changes }), REPORT)
-  const { zone, ranges, members } = REPORT
+    withDetails({ ...brief, ...changes, isBrief: true }, REPORT)
   expect(after({ lastIndex: 7 })).toMatchObject({ lastIndex: 7, zone, ranges, members })
   expect(after({ role: 'follower' })).toMatchObject({ zone, members: undefined })
   expect(after({ life: 'another' }).zone).toBe(undefined)

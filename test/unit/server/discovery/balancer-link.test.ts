@@ -154,22 +154,6 @@ test('the first load balancer that answers decides which process is the duplicat
   expect(said.at(-1)).toBe('copy: a copy')
 })
 
-test('a report that needs parts is brief until the load balancer has said its version', () => {
-  const { after, hear, sent } = start({ ...REPORT, zone: 'z'.repeat(2_000) })
-  const areBrief = () =>
-    sent
-      .splice(0)
-      .map(({ message }) => 'isBrief' in message.server && message.server.isBrief === true)
-  after(0)
-  expect(areBrief()).toEqual([true, true])
-  hear(0)
-  expect(areBrief()).toEqual([false, true])
-  // It may return as an older version.
-  after(4_000)
-  after(1_000)
-  expect(areBrief()).toEqual([false, true, true, true])
-})
-
 test("a refusal by another cluster's load balancer is a condition while it lasts", () => {
   const { refuse, refuseCopy, hear, conditions } = start()
   refuse('d')

@@ -1,7 +1,11 @@
 /** A flush in cache mode that is one entry of the log. */
 import { beforeEach, expect, test, vi } from 'vitest'
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
-import { CACHE_IS_FLUSHED, flushedLine } from '../../../../src/protocol/commands/flush-lines.ts'
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
+import {
+  CACHE_IS_FLUSHED,
+  flushedLine,
+  withoutAll,
+} from '../../../../src/protocol/commands/flush-lines.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { EMPTY_CONFIG } from '../../../../src/server/raft/config.ts'
 import type { Replica } from '../../../../src/server/replica/replica.ts'
@@ -17,10 +21,7 @@ let machine: StateMachine
 beforeEach(() => {
   machine = new StateMachine()
   const eviction = { version: 1, evict: ['all'], keep: ['kept'] }
-  machine.configure(
-    { ...EMPTY_CONFIG, protocol: SINCE.flushesAtOnce, cacheMode: 'on', eviction },
-    0,
-  )
+  machine.configure({ ...EMPTY_CONFIG, protocol: PROTOCOL, cacheMode: 'on', eviction }, 0)
   apply('set page 0 0 1\r\nv\r\n')
   apply('set kept 0 0 1\r\nv\r\n')
 })
@@ -62,12 +63,12 @@ function complete(command: string, hasShards: boolean): { lines: string[]; reply
   const flushes = new CacheFlushes({
     io: { clock: { monotonicMs: () => 0 }, timers: {} } as never,
     requestTimeoutMs: 1_000,
-    // This server has not received its cluster's configuration yet.
     replica: () => ({ raft: { config: EMPTY_CONFIG }, machine: new StateMachine() }) as Replica,
     hasShards: () => hasShards,
+    // A retry gets the first attempt's reply, and a joining server of 0.9.0 logs that without `all`.
     write: (line, waiter) => {
       if (result.lines.push(`${line}`) === 1)
-        waiter.done({ kind: 'applied', reply: apply(line), index: 1 })
+        waiter.done({ kind: 'applied', reply: apply(withoutAll(line)), index: 1 })
     },
   })
   const waiter = waiterOf(new ClientState(), (outcome) => {
@@ -77,7 +78,7 @@ function complete(command: string, hasShards: boolean): { lines: string[]; reply
   return result
 }
 
-test('a server that is behind does not claim to have flushed the kept items', () => {
+test('a server does not claim to have flushed the kept items if the log has spared them', () => {
   expect(complete('flush_all 0\r\n', false).reply).toBe('OK')
   expect(complete('flush_all 0 all\r\n', false).reply).toContain('has not flushed the kept items')
 })

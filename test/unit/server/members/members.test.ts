@@ -1,11 +1,12 @@
 import { expect, test, vi } from 'vitest'
 import { DEFAULT_RULES } from '../../../../src/options/defaults.ts'
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { Members, type MembersOptions } from '../../../../src/server/members/members.ts'
 import type { MembershipDecision } from '../../../../src/server/members/membership.ts'
 import { member } from '../../../support/bin/sightings.ts'
 
 test('a change whose first proposal was refused is logged once it is proposed', () => {
-  const config = { members: [member(1), member(2, { voter: false })], floor: 2, protocol: 6 }
+  const config = { members: [member(1), member(2, { voter: false })], floor: 2, protocol: PROTOCOL }
   const proposeConfig = vi
     .fn()
     .mockReturnValueOnce({ refused: 'configPending' })
@@ -29,7 +30,7 @@ test('a change whose first proposal was refused is logged once it is proposed', 
 })
 
 test('a new leader does not release three stopping voters of five that have not answered yet', () => {
-  const config = { members: [1, 2, 3, 4, 5].map((id) => member(id)), floor: 3, protocol: 6 }
+  const config = { members: [1, 2, 3, 4, 5].map((id) => member(id)), floor: 3, protocol: PROTOCOL }
   const isStopping = (id: string) => Number(id) >= 3
   const unanswered = { state: 'probe', matchIndex: 0, contactMs: 0, isLive: () => false }
   const amend = (decision: MembershipDecision) => decision

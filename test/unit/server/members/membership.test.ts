@@ -4,6 +4,7 @@ import { DEFAULT_RULES } from '../../../../src/options/defaults.ts'
 import type { Registration } from '../../../../src/protocol/cluster/balancer.ts'
 import { forDisplay } from '../../../../src/protocol/cluster/conditions.ts'
 import type { ServerAddress } from '../../../../src/protocol/cluster/status.ts'
+import { OLDEST_PEER_PROTOCOL, PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import {
   type Health,
   nextConfig,
@@ -498,13 +499,19 @@ test.each([
   [200, 2],
 ])('after leading for %i ms, a registration of 200 ms ago gives %i members', (leadingMs, count) => {
   const situation = situationOf({ config: 'a floor 2' })
-  const registered = [{ ...addressOf('b'), silentMs: 200 }]
+  const registered = [{ ...addressOf('b'), protocol: OLDEST_PEER_PROTOCOL, silentMs: 200 }]
   const { change } = nextConfig({ ...situation, leadingMs, registered })
   expect((change ?? situation.config).members).toHaveLength(count)
 })
 
 test('a member stores its address and no other field of a report', () => {
-  const report = { ...addressOf('b'), silentMs: 0, term: 7, role: 'follower', voter: true }
+  const report = {
+    ...addressOf('b'),
+    protocol: OLDEST_PEER_PROTOCOL,
+    silentMs: 0,
+    term: 7,
+    voter: true,
+  }
   const { change } = nextConfig({
     ...situationOf({ config: 'a floor 2' }),
     registered: [report],
@@ -516,12 +523,12 @@ test.each(ROWS.filter(({ next }) => next !== null))(
   'the protocol version and the value size limit are kept: $title',
   (row) => {
     const situation = situationOf(row)
-    const lasting = { protocol: 3, itemSizeMax: 5_000, reads: 'lease' as const }
+    const lasting = { protocol: PROTOCOL, itemSizeMax: 5_000, reads: 'lease' as const }
     const { change } = nextConfig({
       ...situation,
       config: { ...situation.config, ...lasting },
-      registered: situation.registered.map((server) => ({ ...server, protocol: 3 })),
-      health: (id) => ({ ...situation.health(id), protocol: 3 }),
+      registered: situation.registered.map((server) => ({ ...server, protocol: PROTOCOL })),
+      health: (id) => ({ ...situation.health(id), protocol: PROTOCOL }),
     })
     expect(change && describeConfig(change)).toBe(row.next)
     expect(change).toMatchObject(lasting)
@@ -579,8 +586,10 @@ describe('a token cluster', () => {
 })
 
 describe('the common protocol version', () => {
-  /** @param spoken `a:3 b:2 c:? d:3!`: members, and what they said, where they did; ! is down. @param others Servers that registered. */
-  function next(spoken: string, others = '', protocol?: number) {
+  const OLDER = 'b: older version, upgrade required'
+
+  /** @param spoken `a:19 b:18 c:? d:19!`: members, and what they said, where they did; ! is down. @param others Servers that registered. */
+  function next(spoken: string, others: string, protocol: number) {
     const said = new Map(words(spoken).map((word) => word.split(':') as [string, string]))
     const config = configOf(`${[...said.keys()].join(' ')} floor 2`)
     const registered = words(others).map((word): Registration => {
@@ -590,7 +599,7 @@ describe('the common protocol version', () => {
     })
     const decision = nextConfig({
       ...situationOf({}),
-      config: protocol === undefined ? config : { ...config, protocol },
+      config: { ...config, protocol },
       registered,
       health: (id) => ({
         silentMs: 0,
@@ -605,40 +614,29 @@ describe('the common protocol version', () => {
   }
 
   test.each([
-    ['all members a later one', 'a:3 b:3', '', undefined, 'a b floor 2 protocol 3'],
-    ['the least of what they speak', 'a:5 b:4 c:5', '', 3, 'a b c floor 2 protocol 4'],
-    // A load balancer of an older version tells nobody what they speak.
-    [
-      'members that register, whatever is told of them',
-      'a:3 b:3',
-      'a:? b:?',
-      undefined,
-      'a b floor 2 protocol 3',
-    ],
-    [
-      'the version of a registering server is unknown',
-      'a:3',
-      'b:?',
-      3,
-      'b or its load balancer: older version, upgrade required',
-    ],
-    ['one has not said', 'a:3 b:?', '', undefined, ALL_VOTE],
-    ['one is down, and may come back as an older one', 'a:3 b:3!', '', undefined, ALL_VOTE],
-    ['one is older', 'a:3 b:2', '', undefined, 'b: older version, upgrade required'],
-    ['it is said already', 'a:3 b:3', '', 3, ALL_VOTE],
+    ['all members a later one', 'a:19 b:19', '', 18, 'a b floor 2 protocol 19'],
+    ['the least of what they speak', 'a:20 b:19 c:20', '', 18, 'a b c floor 2 protocol 19'],
+    ['members, whatever they register', 'a:19 b:19', 'a:? b:?', 18, 'a b floor 2 protocol 19'],
+    ['one has not said', 'a:19 b:?', '', 18, ALL_VOTE],
+    ['one is down, and may come back as an older one', 'a:19 b:19!', '', 18, ALL_VOTE],
+    ['one is older', 'a:19 b:18', '', 18, OLDER],
+    ['it is said already', 'a:19 b:19', '', 19, ALL_VOTE],
     // Their configuration never says less.
-    ['one has gone back', 'a:3 b:2', '', 3, 'b: older version, upgrade required'],
+    ['one has gone back', 'a:19 b:18', '', 19, OLDER],
     [
       'one that registers is older, and joins first',
-      'a:3',
-      'b:2',
-      undefined,
-      'a -b floor 2 protocol ?',
+      'a:19',
+      'b:18',
+      18,
+      'a -b floor 2 protocol 18',
     ],
-    ['one that registers does not say', 'a:3', 'b:?', undefined, 'a -b floor 2 protocol ?'],
-    ['one that registers speaks it too', 'a:3', 'b:3', undefined, 'a floor 2 protocol 3'],
-    ['an older one can not join any more', 'a:3', 'b:2', 3, 'b: older version, upgrade required'],
-    ['others can, behind it', 'a:3', 'b:2 c:3', 3, 'a -c floor 2 protocol 3'],
+    ['one that registers does not say', 'a:19', 'b:?', 18, OLDER],
+    ['one that registers speaks it too', 'a:19', 'b:19', 18, 'a floor 2 protocol 19'],
+    ['an older one can not join any more', 'a:19', 'b:18', 19, OLDER],
+    ['others can, behind it', 'a:19', 'b:18 c:19', 19, 'a -c floor 2 protocol 19'],
+    ['the oldest, although one is down', 'a:19 b:19 c:?!', '', 6, 'a b c floor 2 protocol 18'],
+    ['the oldest, although one is too old', 'a:19 b:19 c:17', '', 17, 'a b c floor 2 protocol 18'],
+    ['the oldest, before any joins', 'a:19', 'b:18', 17, 'a floor 2 protocol 18'],
   ])('%s', (_, spoken, others, protocol, decision) => {
     expect(next(spoken, others, protocol)).toBe(decision)
   })
@@ -697,6 +695,7 @@ function configOf(text: string): Config {
   const [members = '', floor = ''] = text.split(' floor ')
   return {
     floor: Number(floor),
+    protocol: OLDEST_PEER_PROTOCOL,
     members: words(members).map((word) => ({
       ...addressOf(word.replace('-', '')),
       voter: !word.startsWith('-'),
@@ -724,7 +723,8 @@ function situationOf(row: Partial<Row>): Situation {
   })
   const registered = words(row.registered ?? '').map((word): Registration => {
     const address = addressOf(word.replace('!', ''))
-    return { ...address, silentMs: word.endsWith('!') ? 0 : silentMs(address.id) }
+    const heardMs = word.endsWith('!') ? 0 : silentMs(address.id)
+    return { ...address, protocol: OLDEST_PEER_PROTOCOL, silentMs: heardMs }
   })
   const config = configOf(row.config ?? 'a floor 2')
   const leaving = new Set(words(row.leaving ?? ''))

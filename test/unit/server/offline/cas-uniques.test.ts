@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import { migrationStateOf } from '../../../../src/protocol/cluster/shard-map.ts'
 import type { ShardState } from '../../../../src/protocol/cluster/shard-state.ts'
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
 import { INDEX_GAP } from '../../../../src/protocol/index-gap.ts'
 import { ItemStore } from '../../../../src/server/keystore/item-store.ts'
@@ -33,7 +33,7 @@ const QUIET = { info: () => {}, warn: () => {}, error: () => {} }
 const CONFIG: Config = {
   members: [{ ...ADDRESS, id: 'a', voter: true }],
   floor: 2,
-  protocol: SINCE.shards,
+  protocol: PROTOCOL,
 }
 
 function ioAt(wallMs: number, disk = new MemoryDisk()): Io {

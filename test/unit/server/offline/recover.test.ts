@@ -1,6 +1,8 @@
 /** Recovery without a quorum, on a disk that may fail at any moment. */
+
 import { expect, test } from 'vitest'
 import type { Logger } from '../../../../src/io/logger.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { INDEX_GAP } from '../../../../src/protocol/index-gap.ts'
 import { verify } from '../../../../src/server/inspect/verify.ts'
 import { groupDirectory } from '../../../../src/server/log/group-directory.ts'
@@ -155,7 +157,7 @@ test('limits and modes keep their last values, even if this server is no longer 
   await recover(offlineIo(disk), QUIET, DATA, true)
   const { raftLog, store } = await startRecovered(disk)
   const alone = { members: [{ ...MEMBER, id: 'a', voter: true }], floor: 2, itemSizeMax: 4_096 }
-  expect(raftLog.configs.at(-1)?.config).toEqual(alone)
+  expect(raftLog.configs.at(-1)?.config).toEqual({ ...alone, protocol: OLDEST_PEER_PROTOCOL })
   await store.close()
 })
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Io } from '../../../../src/io/io.ts'
 import { shardOfKey } from '../../../../src/protocol/cluster/shard-map.ts'
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { clockIndex } from '../../../../src/protocol/index-gap.ts'
 import { verify } from '../../../../src/server/inspect/verify.ts'
 import type { KeystoreItem } from '../../../../src/server/keystore/item-store.ts'
@@ -75,7 +75,8 @@ async function expectRestored(disk: MemoryDisk): Promise<void> {
   expect(restored.raftLog.configs.at(-1)?.config).toEqual({
     members: [{ ...ADDRESS, id: serverId, voter: true }],
     floor: 2,
-    protocol: 3,
+    protocol: OLDEST_PEER_PROTOCOL,
+    backup: { good: { atMs: expect.any(Number), everyMs: 0 } },
   })
   expect(restored.machine.get('greeting')).toMatchObject({ casUnique: 3 })
   // Its time has come meanwhile.
@@ -141,7 +142,7 @@ describe('restoring a backup into several shards', () => {
     const { items } = new StateMachine()
     const rest = { flags: 0, marks: 0, isFetched: false, accessedS: 0, expiresAtMs: 0 }
     for (const key of KEYS) items.set(key, { ...rest, casUnique: CAS, value: Buffer.from(key) })
-    const header = { format: 2, clusterId: 'c1', group: 0, index: 4, term: 2 } as const
+    const header = { clusterId: 'c1', group: 0, index: 4, term: 2 } as const
     const config = { members: [], floor: 2, protocol: 3, itemSizeMax: 2_000 }
     const times = { timeMs: 1_000, flushAtMs: 0 }
     await writeKeystore(disk, 'backups', { ...header, ...times, config }, items.view())
@@ -162,9 +163,10 @@ describe('restoring a backup into several shards', () => {
       expect(raftLog.configs.at(-1)?.config).toEqual({
         members: [{ ...address, id: serverId, voter: true }],
         floor: 2,
-        protocol: SINCE.shards,
+        protocol: OLDEST_PEER_PROTOCOL,
         itemSizeMax: 2_000,
         shard: position,
+        backup: index === 0 ? { good: { atMs: expect.any(Number), everyMs: 0 } } : undefined,
       })
       expect(await readShardFile(io, directory, clusterId ?? '')).toEqual({ position, views: [] })
       const keys = KEYS.filter((key) => machine.get(key)?.casUnique === CAS)
@@ -286,7 +288,7 @@ test('remaining TTLs are preserved, even if log time differed from the wall cloc
     const expiresAtMs = timeMs + hours * HOUR_MS
     items.set(key, { ...rest, expiresAtMs, isFetched: false, accessedS: 0 })
   }
-  const header = { format: 2, clusterId: 'c1', group: 0, index: 4, term: 2, flushAtMs: 0 } as const
+  const header = { clusterId: 'c1', group: 0, index: 4, term: 2, flushAtMs: 0 } as const
   const config = { members: [], floor: 2, protocol: 6 }
   await writeKeystore(disk, 'backups', { ...header, timeMs, wallMs, config }, items.view())
   const { clusterId, timeMs: asOfMs } = await restoreBackup(io, 'backups/keystore', SERVERS)
@@ -303,9 +305,9 @@ test('the restored backup is the last good backup, without the old schedule and 
   const disk = await withBackup()
   const io = ioOf(disk)
   const timeMs = NOW_MS - 60_000
-  const header = { format: 2, clusterId: 'c1', group: 0, index: 4, term: 2, flushAtMs: 0 } as const
+  const header = { clusterId: 'c1', group: 0, index: 4, term: 2, flushAtMs: 0 } as const
   const backup = { good: { atMs: 1, everyMs: 1_000 }, failed: { atMs: 2, why: 'full' } }
-  const config = { members: [], floor: 2, protocol: SINCE.backupRecord, backup }
+  const config = { members: [], floor: 2, protocol: 11, backup }
   await writeKeystore(
     disk,
     'backups',

@@ -4,9 +4,14 @@ import { expect, test } from 'vitest'
 import { PeerTransport } from '../../../../src/auth/peer-transport.ts'
 import type { Stream } from '../../../../src/io/io.ts'
 import type { Logger } from '../../../../src/io/logger.ts'
-import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
+import {
+  OLDEST_PEER_PROTOCOL,
+  PROTOCOL,
+  UPGRADE_ADVICE,
+} from '../../../../src/protocol/cluster/versions.ts'
 import { RecordReader } from '../../../../src/server/log/record.ts'
 import { Duplicates } from '../../../../src/server/peers/duplicates.ts'
+import type { HistoryChecks } from '../../../../src/server/peers/history-checks.ts'
 import { PeerCodec } from '../../../../src/server/peers/peer-codec.ts'
 import type { PeerMessage } from '../../../../src/server/peers/peer-messages.ts'
 import { Peers } from '../../../../src/server/peers/peers.ts'
@@ -15,6 +20,11 @@ import { SimNetwork } from '../../../simulation/harness/environment/network.ts'
 import { World } from '../../../simulation/harness/environment/world.ts'
 
 const PORT = 6001
+const NO_HISTORIES = {
+  reportFor: () => undefined,
+  receive: () => {},
+  differs: () => false,
+} as unknown as HistoryChecks
 
 const addressOf = (id: string) => new Map([[id, { host: id, port: PORT }]])
 
@@ -42,13 +52,13 @@ function create(...protocols: number[]) {
       { id, sip: id, sport: PORT, protocol: protocols[at] ?? PROTOCOL },
       new Duplicates(600),
       {
+        histories: NO_HISTORIES,
         onMessage: (message) => void received.push(`${id} ${message.type}`),
         refusalOf: () => null,
         onBalancer: () => {},
         onNotice: (notice) => void received.push(`${id} ${notice.type}`),
         onOutgoingLost: (peer) => void lost.push(`${id} ${peer}`),
         onReceiving: (peer) => void receiving.push(`${id} ${peer}`),
-        onOutgoingNeverOpened: () => {},
         onIncomingClosed: (peer) => void closed.push(`${id} ${peer}`),
         config: () => null,
         onLinkFailure: () => {},
@@ -163,7 +173,14 @@ test('a stream whose hello arrives after that of a newer stream is rejected', as
       { host: 'b', port: PORT },
       { onData: () => {}, onEnd: () => {}, onClose: () => {} },
     )
-    const hello = { type: 'hello', from: 'x', to: 'b', protocol: 6, sip: 'x', sport: 1 } as const
+    const hello = {
+      type: 'hello',
+      from: 'x',
+      to: 'b',
+      protocol: PROTOCOL,
+      sip: 'x',
+      sport: 1,
+    } as const
     one.writeAll(codec.encodeFrame({ ...hello, life: 'one', stream }))
     one.writeAll(codec.encodeFrame({ ...ack, from: 'x', term: stream }))
     return one
@@ -182,56 +199,42 @@ test('a stream whose hello arrives after that of a newer stream is rejected', as
   expect(closed).toEqual([])
 })
 
-const pull = { type: 'pull', gift: 1, after: null } as const
+const ENVELOPE = { from: 'a', to: 'b', term: 1 }
+const WITH_ENTRIES: PeerMessage[] = [
+  { type: 'append', ...ENVELOPE, prev: { term: 0, index: 0 }, commitIndex: 0, entries: [] },
+  { type: 'snap', ...ENVELOPE, id: 'x', size: 1, offset: 0, piece: Buffer.alloc(1) },
+]
 
-test.each([
-  [6, PROTOCOL],
-  [PROTOCOL, 6],
-])(
-  'neither peer sends messages that the older one does not support: %d and %d',
-  async (...protocols) => {
-    const { a, b, run, take } = await start(...protocols)
-    a.send(ack)
-    b.send({ ...ack, from: 'b', to: 'a' })
-    await run(100)
-    expect(take().sort()).toEqual(['a appendResp', 'b appendResp'])
-    expect(a.send({ ...pull, from: 'a', to: 'b' })).toBe(null)
-    expect(b.send({ ...pull, from: 'b', to: 'a' })).toBe(null)
-  },
-)
-
-test('a message of a later version is sent once the peer has announced support', async () => {
-  const { a, b, run, take } = await start(PROTOCOL, 10)
-  expect(a.send({ ...pull, from: 'a', to: 'b' })).toBe(null)
-  b.send({ ...ack, from: 'b', to: 'a' })
+test.each(WITH_ENTRIES)('$type waits for the hello of its receiver', async (message) => {
+  const { a, run, take } = await start(PROTOCOL, OLDEST_PEER_PROTOCOL)
+  expect(a.send(message)).toBe(false)
   await run(100)
-  expect(a.send({ ...pull, from: 'a', to: 'b' })).toBeGreaterThan(0)
+  expect(a.send(message)).toBe(true)
   await run(100)
-  expect(take()).toEqual(['a appendResp', 'b pull'])
+  expect(take()).toEqual([`b ${message.type}`])
 })
 
-test.each([2, 3, 4, 5, 7, 8, 9])(
-  'a peer of protocol %d is refused, with a warning',
-  async (protocol) => {
-    const { a, run, take, warnings } = await start(protocol)
-    a.send(ack)
-    await run(100)
-    a.send(beat('a', 'b'))
-    await run(100)
-    expect(take()).toEqual([])
-    expect(warnings).toEqual([
-      expect.stringContaining(`server a speaks unsupported peer protocol ${protocol}; upgrade it`),
-    ])
-  },
-)
+test('a peer that is too old is sent nothing, is not heard, and is reported', async () => {
+  const { a, b, run, take, warnings } = await start(PROTOCOL, OLDEST_PEER_PROTOCOL - 1)
+  for (const message of WITH_ENTRIES) a.send(message)
+  await run(100)
+  for (const message of [...WITH_ENTRIES, ack, beat('a', 'b')]) expect(a.send(message)).toBe(false)
+  b.send(beat('b', 'a'))
+  b.send({ ...ack, from: 'b', to: 'a' })
+  await run(100)
+  expect(take()).toEqual([])
+  const advice = expect.stringContaining(UPGRADE_ADVICE)
+  expect(warnings).toEqual([advice])
+  expect(a.conditions).toEqual([{ code: 'versionTooOld', text: advice }])
+})
 
 test('a server that knows no peers can reply to one that contacts it', async () => {
   const { a, b, run, take } = await start()
   b.setAddresses(new Map())
-  expect(b.send(beat('b', 'a'))).toBe(null)
+  expect(b.send(beat('b', 'a'))).toBe(false)
   a.send(beat('a', 'b'))
   await run(50)
-  expect(b.send(beat('b', 'a'))).toBe(0)
+  expect(b.send(beat('b', 'a'))).toBe(true)
   await run(50)
   expect(take()).toEqual(['b heartbeatResp', 'a heartbeatResp'])
 })
@@ -293,7 +296,7 @@ test('the stream to a server stays open when peers report the address that it an
   await world.runUntil(10)
   b.setAddresses(addressOf('a'))
   await world.runUntil(20)
-  expect(b.send({ ...ack, from: 'b', to: 'a' })).not.toBe(null)
+  expect(b.send({ ...ack, from: 'b', to: 'a' })).toBe(true)
 })
 
 test('a server is answered at once, although it refused a stream a moment ago', async () => {
@@ -304,5 +307,5 @@ test('a server is answered at once, although it refused a stream a moment ago', 
   a.join('c', 0)
   a.send(ack)
   await world.runUntil(20)
-  expect(b.send({ ...ack, from: 'b', to: 'a' })).not.toBe(null)
+  expect(b.send({ ...ack, from: 'b', to: 'a' })).toBe(true)
 })

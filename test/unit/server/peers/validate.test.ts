@@ -1,7 +1,7 @@
 /** A faulty follower in a simulated cluster sends messages that no correct member would. */
 import { describe, expect, test } from 'vitest'
 import { encodeFrame } from '../../../../src/protocol/cluster/frames.ts'
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { RecordWriter } from '../../../../src/server/log/record.ts'
 import type { PeerMessage } from '../../../../src/server/peers/peer-messages.ts'
 import { MessageValidator, TERMS_AHEAD } from '../../../../src/server/peers/validate.ts'
@@ -39,7 +39,7 @@ async function start() {
       { host: to.host.name, port: 6001 },
       { onData: () => {}, onEnd: () => {}, onClose },
     )
-    const hello = { type: 'hello', from, protocol: 10, sip: 'broken', sport: 6001, life: 'x' }
+    const hello = { type: 'hello', from, protocol: PROTOCOL, sip: 'broken', sport: 6001, life: 'x' }
     stream.writeAll(encodeFrame(textOf(to, { ...hello, stream: ++streamCount })))
     return Object.assign(state, { stream })
   }
@@ -76,7 +76,7 @@ test('only the leader can tell a server that it was removed', async () => {
   const { cluster, leader, other, frame } = await start()
   const before = [leader, other].map(({ id, host }) => [id, host.epoch])
   for (const to of [leader, other]) {
-    await frame(to, { type: 'leave' })
+    await frame(to, { type: 'leave', term: termOf(to) - 1 })
     await frame(to, { type: 'leave', term: termOf(to) })
     await frame(to, { type: 'release', step: 'done' })
     expect(droppedBy(to)).toEqual({ foreign: 3 })
@@ -95,7 +95,7 @@ test('an invalid message closes its stream and has no effect', async () => {
   expect(await frame(leader, { type: 'appendResp', term, matchIndex: 1e9 })).toBe(true)
   expect(await frame(leader, { type: 'confirmResp', term, round: 1e9 })).toBe(true)
   expect(await frame(other, { type: 'timeoutNow', term })).toBe(true)
-  expect(await frame(other, { type: 'leave', from: leader.id })).toBe(true)
+  expect(await frame(other, { type: 'leave', from: leader.id, term })).toBe(true)
   expect(await frame(other, append, record)).toBe(true)
   expect([leader, other].map(droppedBy)).toEqual([{ senseless: 2 }, { senseless: 3 }])
   expect([await cluster.ask(SET, other), termOf(other)]).toEqual(['STORED\r\n', term])
@@ -117,26 +117,20 @@ const inTerm5 = (role: string, leaderId: string | null) => ({ term: 5, role, lea
 
 test('a partitioned leader is removed by a later leader', () => {
   const leave = { type: 'leave', ...ROUTE, term: 6 } as const
-  expect(new MessageValidator().refusalOf(leave, inTerm5('leader', 'b'), 10)).toBeNull()
-})
-
-test('a 0.1.0 leader, which sends no term, can remove a server that does not know it', () => {
-  const leave = { type: 'leave', ...ROUTE } as const
-  expect(new MessageValidator().refusalOf(leave, inTerm5('follower', null), 6)).toBeNull()
-  expect(new MessageValidator().refusalOf(leave, inTerm5('follower', null), 10)).not.toBeNull()
+  expect(new MessageValidator().refusalOf(leave, inTerm5('leader', 'b'))).toBeNull()
 })
 
 test('the last chunk of a snapshot may have the term in which its sender was deposed', () => {
   const piece = { id: 'x', size: 1, offset: 0, piece: Buffer.alloc(1) }
   const snap = { type: 'snap', ...ROUTE, term: 5, ...piece } as const
-  expect(new MessageValidator().refusalOf(snap, inTerm5('follower', 'c'), 10)).toBeNull()
+  expect(new MessageValidator().refusalOf(snap, inTerm5('follower', 'c'))).toBeNull()
 })
 
 describe('the messages of leases', () => {
   const head = { ...ROUTE, term: 5, holder: 77 }
   const whyRefused = (message: PeerMessage, role: string, leaderId: string | null) => {
     const raft = { term: 5, role, leaderId, log: { lastIndex: 41 } } as never
-    return new MessageValidator().refusalOf(message, raft, SINCE.followerLeases)?.why ?? null
+    return new MessageValidator().refusalOf(message, raft)?.why ?? null
   }
   const receipts = [
     { type: 'receipt', ...head, index: 41 },

@@ -3,11 +3,9 @@
  * fails a test as soon as a holder lacks a committed entry. Server 1 leads, and 2 is the holder.
  */
 import { describe, expect, test } from 'vitest'
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { Scenario } from '../../../support/server/raft/scenario.ts'
 
-const PROTOCOL = `protocol=${SINCE.followerLeases}`
-const LEASES = `reads=lease ${PROTOCOL}`
+const LEASES = 'reads=lease'
 const THREE = `1 2 3 ${LEASES}`
 const FIVE = `1 2 3 4 5 ${LEASES}`
 const GRANT_MS = 200
@@ -210,7 +208,7 @@ describe('step 4: no other leader commits during a grant', () => {
   })
 
   test('a leader grants nothing until its own disk has the setting, which it needs after a restart', () => {
-    const cluster = Scenario.withLeader(`1 2 3 ${PROTOCOL}`)
+    const cluster = Scenario.withLeader('1 2 3')
     cluster.run('disk 1 slow', `config 1 ${THREE}`, 'deliver')
     outlastPromise(cluster)
     expect(cluster.holdsLease(1)).toBe(true)
@@ -221,7 +219,7 @@ describe('step 4: no other leader commits during a grant', () => {
 
   test('a new configuration ends the lease, even if the recall is lost', () => {
     const cluster = withHolder()
-    cluster.run(`config 1 1 2 3 ${PROTOCOL}`, 'delay 1->2 leaseRecall', 'deliver')
+    cluster.run('config 1 1 2 3', 'delay 1->2 leaseRecall', 'deliver')
     // The end of leases is committed, so the voters keep no promises.
     cluster.run('cut 2', 'restart 1 3', 'closed 3 1', 'elect 3')
     expect(cluster.write(3)).toBe(true)
@@ -261,7 +259,7 @@ describe('step 4: no other leader commits during a grant', () => {
 
   test('voters keep their promises until the end of leases is committed', () => {
     const cluster = withHolder(FIVE)
-    cluster.run('cut 2', `config 1 1 2 3 4 5 ${PROTOCOL}`, 'deliver')
+    cluster.run('cut 2', 'config 1 1 2 3 4 5', 'deliver')
     cluster.run('stop 1', 'closed 3 1', 'closed 4 1', 'closed 5 1', 'elect 3')
     expect(cluster.write(3)).toBe(false)
     cluster.pass(PROMISE_MS)
@@ -293,8 +291,7 @@ describe('step 4: no other leader commits during a grant', () => {
 
 describe('where followers have no leases', () => {
   test.each([
-    ['quorum reads', `1 2 3 ${PROTOCOL}`, {}],
-    ['an older protocol', `1 2 3 reads=lease protocol=${SINCE.followerLeases - 1}`, {}],
+    ['quorum reads', '1 2 3', {}],
     ['shards', THREE, { shard: { index: 0, count: 2 } }],
   ])('a cluster with %s grants nothing', (_, config, change) => {
     const cluster = Scenario.withLeader(config)
@@ -306,7 +303,7 @@ describe('where followers have no leases', () => {
   })
 
   test('a follower requests no lease until its configuration is committed', () => {
-    const cluster = Scenario.withLeader('1 2 3 reads=lease')
+    const cluster = Scenario.withLeader('1 2 3')
     cluster.run(`config 1 ${THREE}`, 'deliver 1->2')
     expect(cluster.run('asklease 2')).toBe('no request')
     cluster.pass(100)

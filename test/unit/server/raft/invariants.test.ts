@@ -1,6 +1,5 @@
 /** The core's assertions detect corrupt state, and no message that passes validation trips one. */
 import { expect, test } from 'vitest'
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { InvariantError } from '../../../../src/protocol/invariant.ts'
 import type { LogEntry } from '../../../../src/server/log/record.ts'
 import { MessageValidator } from '../../../../src/server/peers/validate.ts'
@@ -13,7 +12,7 @@ import { firstStart } from '../../../support/server/raft/first-start.ts'
 
 const ADDRESS = { voter: true, cip: 'h', cport: 1, sip: 'h', sport: 1 }
 const CONFIG = { members: ['a', 'b', 'c'].map((id) => ({ ...ADDRESS, id })), floor: 2 }
-const WITH_LEASES: Config = { ...CONFIG, reads: 'lease', protocol: SINCE.followerLeases }
+const WITH_LEASES: Config = { ...CONFIG, reads: 'lease' }
 
 const entryOf = (id: EntryId) => ({ ...id, timeMs: 0, bytes: 10 }) as LogEntry
 
@@ -138,7 +137,7 @@ test.each([
       if (below(20) === 0) raft.compact(raft.log.appliedIndex)
       if (raft.hasFollowerLeases) raft.askForLease(nowMs, nowMs)
       const message = arbitraryMessage(raft, below)
-      const isDropped = validator.refusalOf(message, raft, null) !== null
+      const isDropped = validator.refusalOf(message, raft) !== null
       counts[isDropped ? 'dropped' : 'accepted']++
       if (raft.role === 'leader') counts.asLeader++
       if (!isDropped) raft.step(message)

@@ -1,5 +1,7 @@
 /** Proposed commands join the newest entry only until it has been handed out. */
+
 import { expect, test } from 'vitest'
+import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { DEFAULT_TIMING, Raft } from '../../../../src/server/raft/raft.ts'
 import type { Ready } from '../../../../src/server/raft/ready.ts'
 import type { Entry } from '../../../../src/server/raft/types.ts'
@@ -19,7 +21,7 @@ function start(voters: readonly string[], learners: readonly string[] = []) {
     ...voters.map((id) => ({ ...member, id, voter: true })),
     ...learners.map((id) => ({ ...member, id, voter: false })),
   ]
-  const config = { members, floor: 1 }
+  const config = { members, floor: 1, protocol: PROTOCOL }
   const first: Joinable = {
     term: 1,
     index: 1,

@@ -3,13 +3,11 @@
  * `Scenario` fails a test as soon as the holder of a lease lacks a committed entry.
  */
 import { describe, expect, test } from 'vitest'
-import { SINCE } from '../../../../src/protocol/cluster/versions.ts'
 import { Scenario } from '../../../support/server/raft/scenario.ts'
 
-const QUICK = `protocol=${SINCE.quickFailover}`
-const QUORUM = `1 2 3 ${QUICK}`
-const CACHE_LEASE = `1 2 3 reads=cache-lease ${QUICK}`
-const LEASE = `1 2 3 reads=lease ${QUICK}`
+const QUORUM = '1 2 3'
+const CACHE_LEASE = '1 2 3 reads=cache-lease'
+const LEASE = '1 2 3 reads=lease'
 const SUSPECT_MS = 180
 /** The end of the random delay that follows. */
 const QUICK_MS = 230
@@ -45,7 +43,7 @@ function starve(cluster: Scenario): void {
 const hasBackedOff = (cluster: Scenario, id: number): boolean => cluster.raft(id).backOffMs > 0
 
 describe('a silent leader', () => {
-  test.each([QUORUM, CACHE_LEASE, `1 2 3 4 5 ${QUICK}`, `1 2 3 4 5 reads=cache-lease ${QUICK}`])(
+  test.each([QUORUM, CACHE_LEASE, '1 2 3 4 5', '1 2 3 4 5 reads=cache-lease'])(
     'is replaced after the short promise in %s',
     (config) => {
       const cluster = settled(config)
@@ -56,21 +54,15 @@ describe('a silent leader', () => {
     },
   )
 
-  test.each([`1 2 3 protocol=17`, `1 2 3 reads=lease protocol=17`, LEASE])(
-    'is replaced only after the long promise in %s',
-    (config) => {
-      const cluster = settled(config)
-      cluster.run('cut 1')
-      expect(electionMs(cluster)).toBeGreaterThanOrEqual(PATIENT_MS)
-    },
-  )
+  test('is replaced only after the long promise under long leases', () => {
+    const cluster = settled(LEASE)
+    cluster.run('cut 1')
+    expect(electionMs(cluster)).toBeGreaterThanOrEqual(PATIENT_MS)
+  })
 
-  test.each([
-    ['the new protocol', '1 2 3 protocol=17', QUORUM],
-    ['the end of the long leases', LEASE, CACHE_LEASE],
-  ])('gets the long promise until %s is committed', (_, before, after) => {
-    const cluster = settled(before)
-    cluster.run(`config 1 ${after}`, 'deliver 1->2', 'deliver 1->3')
+  test('gets the long promise until the end of the long leases is committed', () => {
+    const cluster = settled(LEASE)
+    cluster.run(`config 1 ${CACHE_LEASE}`, 'deliver 1->2', 'deliver 1->3')
     cluster.run('tick 1 50', 'deliver 1->2', 'deliver 1->3', 'cut 1')
     expect(electionMs(cluster)).toBeGreaterThanOrEqual(PATIENT_MS)
   })
@@ -94,7 +86,7 @@ describe('a silent leader', () => {
 })
 
 test('a late pre-vote does not make a voter campaign against its candidate', () => {
-  const cluster = settled(`1 2 3 4 5 ${QUICK}`)
+  const cluster = settled('1 2 3 4 5')
   cluster.run('propose 1 x', 'deliver 1->2', 'deliver 1->3', 'deliver 1->4', 'cut 1')
   cluster.run('sleep 3 180', 'sleep 4 180', 'tick 2 200', 'deliver 2->3', 'deliver 2->4')
   cluster.run('deliver 3->2', 'deliver 4->2', 'drop 2->5', 'deliver 2->3')
@@ -224,7 +216,7 @@ test('a split vote is repeated at once', () => {
 
 describe('during a snapshot transfer', () => {
   function sendingSnapshot(): Scenario {
-    const cluster = settled(`1 2 3 | 4 ${QUICK}`)
+    const cluster = settled('1 2 3 | 4')
     cluster.run('cut 4', 'propose 1 x', 'deliver', 'compact 1 3', 'heal', 'lost 1 4')
     cluster.pass(150)
     expect(cluster.raft(1).progressOf('4')?.state).toBe('snapshot')

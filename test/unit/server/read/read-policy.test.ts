@@ -1,6 +1,5 @@
 /** The tables of the read policy. Each row names the facts that differ from an idle leader's. */
 import { expect, test } from 'vitest'
-import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { AppliedState } from '../../../../src/server/keystore/applied-state.ts'
 import type { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import {
@@ -18,7 +17,6 @@ const WAIT = { afterIndex: APPLIED + 1 }
 /** The obstacles concern the key `page`, and never the key `session`. */
 const IDLE = {
   isLeader: true,
-  protocol: PROTOCOL as number,
   commitIndex: APPLIED,
   knowsCommitIndex: true,
   isOnlyLeader: false,
@@ -59,7 +57,6 @@ function policyOf(row: Row) {
     timeMs: 0,
     flushAtMs: facts.flushAtMs,
     isCacheMode: facts.isCacheMode,
-    config: { protocol: facts.protocol },
     items: { isEvictableKey: (key: string) => key !== 'session' },
     mayBeDue: isDue,
     isAnyDue: isDue,
@@ -158,10 +155,8 @@ test.each<[Row, string]>([
   [{}, 'is given'],
   [{ hasFill: true }, 'names the fills'],
   [{ hasFill: true, hasTooManyFills: true }, 'waits'],
-  [{ hasFill: true, protocol: 13 }, 'waits'],
-  [{ hasFill: true, protocol: 13, commitIndex: FILL }, 'is given'],
+  [{ hasFill: true, hasTooManyFills: true, commitIndex: FILL }, 'is given'],
   [{ lagMs: 2_001 }, 'is given'],
-  [{ lagMs: 2_001, protocol: 12 }, 'waits'],
 ])("with %j, a follower's read index %s", (row, expected) => {
   const { policy } = policyOf(row)
   const unnamed = policy.admitsFollower(policy.horizon) ? 'is given' : 'waits'

@@ -233,7 +233,7 @@ describe('the relay asserts that a write', () => {
     member.write(relayed)
     b.report({ isLeader: true })
     expect(() => member.write(relayed)).toThrow('two places (relayedCount 1, openCount 0)')
-    forwarded.forwardedCount = 1
+    forwarded.numberedCount = 1
     expect(() => member.write(forwarded)).toThrow('two places (relayedCount 0, openCount 1)')
   })
 

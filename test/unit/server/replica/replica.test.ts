@@ -4,7 +4,7 @@
  * Each test covers a former race.
  */
 import { describe, expect, test } from 'vitest'
-import { OLDEST_PEER_PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
+import { OLDEST_PEER_PROTOCOL, PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { GROUP_COMMANDS_MAX } from '../../../../src/protocol/commands/commands.ts'
 import { readKeystoreHeader } from '../../../../src/server/keystore/keystore-file.ts'
 import { LogStore } from '../../../../src/server/log/log-store.ts'
@@ -22,115 +22,16 @@ import {
   VOTE,
 } from '../../../support/server/node-harness.ts'
 
-const REFUSED: WriteOutcome = { kind: 'refused', why: 'does not lead any more' }
-const APPLIED: WriteOutcome = { kind: 'applied', reply: 'STORED', index: 1 }
-/** After so long, what was refused is sent again. */
-const RETRY_MS = 20
-
-describe('writes of one connection, to members without session support', () => {
-  /** The leader of term 2, b, has the first write of a connection and owes the answer. */
-  async function firstForwarded() {
-    const member = await Member.start()
-    const lane = new ClientState()
-    await member.joinVoters('b', 2, OLDEST_PEER_PROTOCOL)
-    member.write(lane, 'first')
-    await member.machine.advance()
-    expect(member.forwards()).toEqual(['b in term 2: first'])
-    return { member, lane, machine: member.machine }
-  }
-
-  test('a refused write is retried in time, however often its connection writes', async () => {
-    const { member, lane, machine } = await firstForwarded()
-    await member.hearLeader('c', 3)
-    await member.hearAnswer('b', 'first', REFUSED)
-    for (let ms = 0; ms < 2 * RETRY_MS; ms += 5) {
-      member.write(lane, `after ${ms} ms`)
-      await machine.advance(5)
-    }
-    expect(member.forwards()[0]).toMatch(/^c in term 3: first after/)
-  })
-
-  test('no write overtakes a refused one that awaits its retry', async () => {
-    const { member, lane, machine } = await firstForwarded()
-    await member.hearLeader('c', 3)
-    await member.hearAnswer('b', 'first', REFUSED)
-    member.write(lane, 'second')
-    await machine.advance()
-    expect(member.forwards()).toEqual([])
-    await machine.advance(RETRY_MS)
-    expect(member.forwards()).toEqual(['c in term 3: first second'])
-  })
-
-  test('no write goes to a new leader while an older leader has yet to answer', async () => {
-    const { member, lane, machine } = await firstForwarded()
-    await member.hearLeader('c', 3)
-    member.write(lane, 'second')
-    await machine.advance(5 * RETRY_MS)
-    expect(member.forwards()).toEqual([])
-    await member.hearAnswer('b', 'first', APPLIED)
-    await machine.advance(RETRY_MS)
-    expect(member.forwards()).toEqual(['c in term 3: second'])
-  })
-
-  test('a write that an older leader finally refuses precedes those that waited for it', async () => {
-    const { member, lane, machine } = await firstForwarded()
-    await member.hearLeader('c', 3)
-    member.write(lane, 'second')
-    await machine.advance()
-    await member.hearAnswer('b', 'first', REFUSED)
-    await machine.advance(RETRY_MS)
-    expect(member.forwards()).toEqual(['c in term 3: first second'])
-  })
-
-  test('a re-elected leader counts as a new leader', async () => {
-    const { member, lane, machine } = await firstForwarded()
-    await member.hearLeader('b', 4)
-    member.write(lane, 'second')
-    await machine.advance(5 * RETRY_MS)
-    expect(member.forwards()).toEqual([])
-    await member.hearAnswer('b', 'first', REFUSED)
-    await machine.advance(RETRY_MS)
-    expect(member.forwards()).toEqual(['b in term 4: first second'])
-  })
-
-  test('this server counts as a new leader when it is elected', async () => {
-    const { member, lane, machine } = await firstForwarded()
-    await member.becomeLeader(3, 'c')
-    member.write(lane, 'second')
-    await machine.advance(5 * RETRY_MS)
-    expect(member.proposed()).toEqual([])
-    await member.hearAnswer('b', 'first', REFUSED)
-    await machine.advance(RETRY_MS)
-    expect(member.proposed()).toEqual(['first', 'second'])
-  })
-
-  test('within one term, no write waits for the reply to another', async () => {
-    const { member, lane, machine } = await firstForwarded()
-    member.write(lane, 'second')
-    await machine.advance()
-    expect(member.forwards()).toEqual(['b in term 2: second'])
-  })
-
-  test('writes of another connection are not delayed', async () => {
-    const { member, lane, machine } = await firstForwarded()
-    await member.hearLeader('c', 3)
-    member.write(lane, 'second')
-    member.write(new ClientState(), 'theirs')
-    await machine.advance()
-    expect(member.forwards()).toEqual(['c in term 3: theirs'])
-  })
-
-  test('a leader accepts no write addressed to one of its earlier terms', async () => {
-    const member = await Member.start()
-    await member.joinVoters('b', 2, OLDEST_PEER_PROTOCOL)
-    await member.becomeLeader(3, 'c')
-    await member.hearForward('b', 2, 'first', 'second')
-    const results = member.sent('forwardResp').flatMap((answer) => answer.results)
-    expect(results.map(({ outcome }) => outcome.kind)).toEqual(['refused', 'refused'])
-    expect(member.proposed()).toEqual([])
-    await member.hearForward('b', 3, 'third')
-    expect(member.proposed()).toEqual(['third'])
-  })
+test('a leader accepts no write addressed to one of its earlier terms', async () => {
+  const member = await Member.start()
+  await member.joinVoters('b', 2)
+  await member.becomeLeader(3, 'c')
+  await member.hearForward('b', 2, 'first', 'second')
+  const results = member.sent('forwardResp').flatMap((answer) => answer.results)
+  expect(results.map(({ outcome }) => outcome.kind)).toEqual(['refused', 'refused'])
+  expect(member.proposed()).toEqual([])
+  await member.hearForward('b', 3, 'third')
+  expect(member.proposed()).toEqual(['third'])
 })
 
 test('the writes of an entry that another leader replaces are sent to that leader', async () => {
@@ -318,14 +219,26 @@ describe('batched sets', () => {
     expect(member.writeSets(new ClientState(), ['x', 'y'])).toBe(true)
     expect(member.proposed()).toEqual(['x', 'y'])
   })
+})
 
-  test('are not accepted as one write by members that support only single-command entries', async () => {
-    const member = await Member.start()
-    await member.joinVoters('b', 2, 4)
-    await member.becomeLeader(3, 'c')
-    expect(member.writeSets(new ClientState(), ['x', 'y'])).toBe(false)
-    expect(member.proposed()).toEqual([])
-  })
+test('a leader logs no write before it has recorded the oldest protocol of its peers', async () => {
+  const member = await Member.start()
+  await member.joinVoters('b', 2, OLDEST_PEER_PROTOCOL - 1)
+  await member.becomeLeader(3, 'c')
+  const { raft } = member.replica
+  const outcomes: WriteOutcome[] = []
+  member.write(new ClientState(), 'x', outcomes)
+  member.writeSets(new ClientState(), ['y', 'z'])
+  await member.hearForward('b', 3, 'theirs')
+  expect(member.proposed()).toEqual([])
+  // Member c never answers.
+  for (let ms = 0; ms < 500 && outcomes.length === 0; ms += 10) {
+    const matchIndex = raft.log.lastIndex
+    member.replica.receive({ type: 'appendResp', from: 'b', to: SELF, term: 3, matchIndex })
+    await member.machine.advance(10)
+  }
+  expect(outcomes).toMatchObject([{ kind: 'applied', reply: 'STORED' }])
+  expect(raft.log.configAt(3).protocol).toBe(OLDEST_PEER_PROTOCOL)
 })
 
 describe('the log and the vote', () => {
@@ -548,8 +461,14 @@ test.each([
 })
 
 describe('a server never opens its data directory twice at once', () => {
-  const FORM = { type: 'form', cluster: CLUSTER } as const
-  const REGISTERED = { type: 'registered', cluster: CLUSTER, servers: [], place: 0 } as const
+  const FORM = { type: 'form', cluster: CLUSTER, founder: '5e5e5e5e', place: 0 } as const
+  const REGISTERED = {
+    type: 'registered',
+    cluster: CLUSTER,
+    servers: [],
+    place: 0,
+    protocol: PROTOCOL,
+  } as const
 
   test('when it has data, whatever a load balancer says meanwhile', async () => {
     const machine = new Machine()
@@ -637,7 +556,9 @@ describe('reads', () => {
     await member.joinVoters('b', 2)
     const answers: (string | null)[] = []
     member.replica.barrier(readerOf((failure) => void answers.push(failure)))
-    await member.machine.advance(300)
+    await member.machine.advance(150)
+    await member.hearLeader('b', 2)
+    await member.machine.advance(150)
     const [first, ...others] = member.sent('readIndex')
     expect(others).toHaveLength(1) // asked again, because the answer seemed lost
     const { from, to, term, id } = first ?? { from: '', to: '', term: 0, id: 0 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { WHY_OLDER, WHY_UNAWARE } from '../../../../src/server/peers/refusals.ts'
+import { WHY_UNAWARE } from '../../../../src/server/peers/refusals.ts'
 import { RECENT_MS, RequestMetrics } from '../../../../src/server/requests/metrics.ts'
 
 function refusing(why: string): RequestMetrics {
@@ -14,12 +14,8 @@ test('a failed write is reported for a limited time', () => {
   expect(metrics.recentRefusals(1_000 + RECENT_MS)).toEqual([])
 })
 
-test.each([
-  ['a session or option that older members lack', WHY_OLDER],
-  ['a command that an older leader does not know', 'not a command'],
-  ['a flush_all that the server repeats', WHY_UNAWARE],
-])('the refusal of %s is counted, but does not make the cluster unhealthy', (_, why) => {
-  const metrics = refusing(why)
+test('the refusal of a flush_all that the server repeats is counted, but does not make the cluster unhealthy', () => {
+  const metrics = refusing(WHY_UNAWARE)
   expect(metrics.refused.other).toBe(1)
   expect(metrics.recentRefusals(1_000)).toEqual([])
 })

@@ -1,12 +1,9 @@
-/** Older logs, servers and load balancers, which know nothing of key migration. */
+/** Logs from before a cluster had shards. */
 import { expect, test } from 'vitest'
-import { decodeToServer, encodeDatagram } from '../../../../src/protocol/cluster/balancer.ts'
 import { PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { shardOfSession } from '../../../../src/protocol/commands/session-lines.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
-import { leaderOf } from '../../../simulation/harness/clusters/resharding.ts'
-import { SmallCluster } from '../../../simulation/harness/clusters/small-cluster.ts'
 
 /** @returns the replies. */
 function applyAll(machine: StateMachine, config: Config, commands: readonly string[]): string[] {
@@ -29,37 +26,4 @@ test('sessions opened concurrently in an unsharded cluster stay with shard 0', (
   const config = { members: [], floor: 2, protocol: PROTOCOL }
   const replies = applyAll(new StateMachine(), config, ['open client\r\n', 'open client\r\n'])
   expect(replies.map((reply) => shardOfSession(Number(reply.split(' ')[1])))).toEqual([0, 0])
-})
-
-test('a second shard is refused while a server is older, and the reason names it', async () => {
-  const cluster = new SmallCluster(() => {}, { oldRatio: 1, oldProtocol: 6 }, 1, 1, 4)
-  const [old, ...others] = cluster.servers
-  for (const server of others) server.upgrade()
-  await cluster.pass(6_000)
-  const divided = leaderOf(cluster, 0)?.server?.admin.reshard(2)
-  expect(divided).toMatchObject({ isRefused: true, why: expect.stringContaining(`${old?.id}`) })
-})
-
-test('a second shard is refused while a load balancer is older', async () => {
-  const asOlder = ({ balancer: { host } }: SmallCluster) => {
-    const boot = host.boot.bind(host)
-    host.boot = () => {
-      const io = boot()
-      const bindDatagrams: typeof io.network.bindDatagrams = async (...given) => {
-        const socket = await io.network.bindDatagrams(...given)
-        const send = socket.send.bind(socket)
-        socket.send = (bytes, to) => {
-          const message = decodeToServer(JSON.parse(bytes.toString()))
-          const isAnswer = message?.type === 'registered'
-          send(isAnswer ? encodeDatagram({ ...message, protocol: undefined }) : bytes, to)
-        }
-        return socket
-      }
-      return { ...io, network: { ...io.network, bindDatagrams } }
-    }
-  }
-  const cluster = new SmallCluster(asOlder, {}, 1, 1, 4)
-  await cluster.pass(6_000)
-  const divided = leaderOf(cluster, 0)?.server?.admin.reshard(2)
-  expect(divided).toMatchObject({ isRefused: true, why: expect.stringContaining('lb:5001') })
 })

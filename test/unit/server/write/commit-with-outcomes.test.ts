@@ -7,19 +7,17 @@ import {
 } from '../../../../src/server/write/forward-server.ts'
 
 test.each([
-  ['a follower', { state: 'replicate', commitSent: 6 }, 15, true],
-  ['a follower that has the index', { state: 'replicate', commitSent: 7 }, 15, false],
-  ['a follower during an upgrade', { state: 'replicate', commitSent: 6 }, 14, false],
-  ['a peer that may still be a candidate', { state: 'probe', commitSent: 0 }, 15, false],
-  ['a server of another shard', undefined, 15, false],
-])('%s', (_, progress, protocol, getsIndex) => {
+  ['a follower', { state: 'replicate', commitSent: 6 }, true],
+  ['a follower that has the index', { state: 'replicate', commitSent: 7 }, false],
+  ['a peer that may still be a candidate', { state: 'probe', commitSent: 0 }, false],
+  ['a server of another shard', undefined, false],
+])('%s', (_, progress, getsIndex) => {
   const types: string[] = []
   const raft = {
     id: 'a',
     role: 'leader',
     term: 3,
     log: { commitIndex: 7 },
-    config: { protocol },
     progressOf: () => progress,
   }
   const send = ({ type }: PeerMessage) => types.push(type)

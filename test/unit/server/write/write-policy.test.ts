@@ -46,19 +46,15 @@ test.each<[Partial<WriteFacts>, WriteWay]>([
 const AT_FOLLOWER: DeliveryFacts = {
   mustFollow: false,
   leader: 'other',
-  isTooNew: false,
   lacksDisk: false,
-  hasSessions: true,
   isOutboxFull: false,
 }
-const OBSTACLES = { isTooNew: true, lacksDisk: true, isOutboxFull: true }
+const OBSTACLES = { lacksDisk: true, isOutboxFull: true }
 
 test.each<[Partial<DeliveryFacts>, Delivery]>([
   [{}, 'forward'],
   [{ isOutboxFull: true }, 'awaitOutbox'],
-  [{ hasSessions: false, isOutboxFull: true }, 'forwardOnce'],
-  [{ lacksDisk: true, hasSessions: false }, 'refuseNoDisk'],
-  [OBSTACLES, 'refuseTooNew'],
+  [OBSTACLES, 'refuseNoDisk'],
   [{ ...OBSTACLES, leader: null }, 'awaitLeader'],
   [{ ...OBSTACLES, leader: 'self' }, 'propose'],
   [{ ...OBSTACLES, mustFollow: true }, 'awaitEarlier'],

@@ -16,7 +16,7 @@ const PATH = 'backups/monday'
 /** A server's keystore file, without items. */
 function fileOf(clusterId: string, shard?: ShardPosition): Buffer {
   const config = { members: [], floor: 2, protocol: 3, ...(shard ? { shard } : {}) }
-  return backupFile([], { format: 2, clusterId, config })
+  return backupFile([], { clusterId, config })
 }
 
 function reply(file: Buffer): string {

@@ -161,7 +161,7 @@ export const COMMAND_BUGS: Bugs = {
   },
   'append-unique-falls': {
     what: 'each append gets a lower CAS unique',
-    plan: ['proxy', 'no shards', 'no older version'],
+    plan: ['proxy', 'no shards'],
     trips: 'writes take effect in order',
     edit: [
       'server/keystore/state-machine.ts',

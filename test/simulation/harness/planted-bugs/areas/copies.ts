@@ -56,6 +56,7 @@ export const COPY_BUGS: Bugs = {
   'token-clone-usurps': {
     what: 'a clone takes the ID of an original that is away',
     plan: ['token', 'clone', 'two servers'],
+    trips: 'no detected copy votes beside its original',
     edit: ['server/discovery/token/clone-rules.ts', 'mayBeNeeded(copy, peers) ?', 'true ?'],
   },
   'token-moved-waits': {
@@ -114,16 +115,6 @@ export const COPY_BUGS: Bugs = {
     plan: ['token', 'replaced sole voter'],
     trips: 'a replaced sole voter does not lead beside its copy',
     edit: ['server/discovery/token/clone-checks.ts', 'answer.settledMs > settledMs', 'false'],
-  },
-  'token-older-leader-ignored': {
-    what: 'a clone takes the ID of its original under a leader of an older version',
-    plan: ['token', 'clone before an upgrade'],
-    trips: 'no detected copy votes beside its original',
-    edit: [
-      'server/discovery/token/clone-checks.ts',
-      '!this.#isRecent(this.#older.leaderlessMs)',
-      'true',
-    ],
   },
   'token-old-epoch-deleted': {
     what: 'a clone from before a recovery deletes its data',

@@ -15,7 +15,7 @@ export const EVICTION_BUGS: Bugs = {
     edit: [
       'server/replica/admin.ts',
       'const since = protocolForLists(eviction)',
-      'const since = SINCE.eviction',
+      'const since = 0',
     ],
   },
   'form-ignored': {

@@ -27,7 +27,9 @@ export const FILL_BUGS: Bugs = {
   'fill-passed-by-follower': {
     what: 'a follower gets a read index before the pending fills are committed',
     plan: ['followers'],
-    edit: ['server/read/read-policy.ts', 'fillIndex > raft.log.commitIndex', 'false'],
+    edit: ['server/read/read-policy.ts', 'fillIndex <= raft.log.commitIndex', 'true'],
+    // A read index waits only if there are too many fills to name, which no seed reaches.
+    moreEdits: [['server/cache/fills.ts', 'size > PENDING_KEYS_MAX', 'size > 0']],
   },
   'fill-read-after-write': {
     what: 'a read finds a fill in its entry after a later command of that entry has replaced it',
@@ -41,18 +43,18 @@ export const FILL_BUGS: Bugs = {
   },
   'follower-ignores-pending': {
     what: 'a follower ignores the pending fills that its read index names',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: ['server/replica/wiring/reads.ts', 'fills.learn(pending)', '{}'],
   },
   'follower-fill-behind-gap': {
     what: 'a fill is acknowledged behind a batch that the log lacks',
-    plan: ['followers', 'refused batches', 'no older version'],
+    plan: ['followers', 'refused batches'],
     trips: 'an acknowledged fill is applied with its entry',
     edit: ['server/write/forward-server.ts', 'acceptsFills && isNext', 'acceptsFills'],
   },
   'follower-fill-not-voided': {
     what: 'an acknowledged fill is resent with its value',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: [
       'server/write/outbox.ts',
       '!write || write.isDone ?',
@@ -79,20 +81,5 @@ export const FILL_BUGS: Bugs = {
     what: 'a forwarded fill is read from its log entry',
     plan: ['followers', 'late batches'],
     edit: ['server/cache/fills.ts', "fill.once || 'from' in waiter", 'fill.once'],
-  },
-  'follower-older-reads': {
-    what: 'a read index names pending fills although a member is too old for that',
-    plan: ['followers', 'older version'],
-    edit: ['server/read/read-policy.ts', 'isKnown && fills.isLeading', 'fills.isLeading'],
-  },
-  'follower-older-fills': {
-    what: 'a follower asks for early replies although a member is too old for that',
-    plan: ['followers', 'older version'],
-    trips: 'an older member understands every message',
-    edit: [
-      'server/write/forwarder.ts',
-      'this.#options.groupProtocol() >= SINCE.followerFills',
-      'true',
-    ],
   },
 }

@@ -118,16 +118,6 @@ export const LEASE_BUGS: Bugs = {
     trips: RELIES_ON_CLOCKS,
     edit: [RAFT, "this.leaseScope === 'all' && this.holdsLease(", 'this.holdsLease('],
   },
-  'quick-beside-older-leader': {
-    what: 'a follower gives an older leader only the short promise',
-    plan: ['holders', 'older version', 'no slowed timing'],
-    trips: 'nobody leads beside a lease',
-    edit: [
-      RAFT,
-      'if (configProtocol(committed) < SINCE.quickFailover ||',
-      'if (configProtocol(committed) < SINCE.quickFailover) return true; if (',
-    ],
-  },
   'holder-judges-first-key': {
     what: 'a holder judges only the first key of a multi-get',
     plan: ['holders', 'slow hardware'],

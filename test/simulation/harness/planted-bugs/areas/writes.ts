@@ -4,7 +4,7 @@ import type { Bugs } from '../plant.ts'
 export const WRITE_BUGS: Bugs = {
   'unchanged-unconfirmed': {
     what: 'a deposed leader answers a write that changes nothing',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: [
       'server/write/unchanged-writes.ts',
       'reads.add({ ...reader,',
@@ -13,7 +13,7 @@ export const WRITE_BUGS: Bugs = {
   },
   'unchanged-overtakes': {
     what: 'a write is answered as unchanged although an unapplied entry writes its key',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: [
       'server/write/unchanged-writes.ts',
       'if (isLeader && unapplied.hasAny([hash]))',
@@ -22,17 +22,17 @@ export const WRITE_BUGS: Bugs = {
   },
   'unchanged-resent': {
     what: 'a numbered delete is answered without a record, and a copy is applied later',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: ['server/memcached/connection.ts', 'return !isNumbered ||', 'return true ||'],
   },
   'follower-unchanged-in-flight': {
     what: 'a follower answers a write as unchanged while it forwards a write of the same key',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: ['server/write/unchanged-writes.ts', 'this.#options.forwarder.mayWrite(hash)', 'false'],
   },
   'follower-evaluates-once': {
     what: 'a follower does not evaluate an unchanged write again after its read index',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: [
       'server/write/unchanged-writes.ts',
       'this.#evaluate(command, null, false, waiter.client) === reply',
@@ -41,7 +41,7 @@ export const WRITE_BUGS: Bugs = {
   },
   'follower-unchanged-overtaken': {
     what: 'a forwarded write overtakes an unchanged write of its connection',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: [
       'server/write/write-path.ts',
       'unchangedWrites.logGuessesBefore(command)\n    unchangedWrites.logAll(waiter.client)',
@@ -50,12 +50,12 @@ export const WRITE_BUGS: Bugs = {
   },
   'unchanged-logged-late': {
     what: "after a leader change, a noreply delete is logged after another connection's later set",
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: ['server/write/unchanged-writes.ts', 'waiter.isUnanswered === true', 'false'],
   },
   'follower-stop-drops-writes': {
     what: 'a shutdown does not wait for the writes of a closed connection',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     trips: 'a shutdown completes the received writes',
     edit: ['server/memcached/listener.ts', 'this.#shared.closedWriters.size > 0', 'false'],
   },
@@ -71,7 +71,7 @@ export const WRITE_BUGS: Bugs = {
   },
   'run-overtakes': {
     what: 'a forwarded batch is applied although its predecessor is missing',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: ['server/keystore/sessions.ts', 'if (run.run > session.run + 1)', 'if (false)'],
   },
   'chunk-kept': {
@@ -91,7 +91,7 @@ export const WRITE_BUGS: Bugs = {
   },
   'sets-before-apply': {
     what: 'batched sets are answered when they are proposed',
-    plan: ['followers', 'no older version'],
+    plan: ['followers'],
     edit: [
       'server/write/write-path.ts',
       'this.#track(id, waiter, fill)\n    return true',

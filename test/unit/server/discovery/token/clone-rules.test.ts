@@ -36,7 +36,7 @@ function server(id: string, state: Holdings['state'], ...changes: Partial<Holdin
 
 const leader = (...changes: Partial<Holdings>[]) => server('b', 'leading', ...changes)
 const self = { id: 'a', sip: 'a', sport: 1 }
-const IN_PLACE = { self, isSought: true, isOverdue: false, hasOlderPeer: false }
+const IN_PLACE = { self, isSought: true, isOverdue: false }
 const ELSEWHERE = { ...IN_PLACE, self: { ...self, sip: 'z' } }
 const RECOVERED = { cluster: 'c.1-b' }
 
@@ -106,7 +106,6 @@ test.each<[string, Holdings[], Partial<CopyPlace>, CopyVerdict['kind']]>([
   ['that address leads elsewhere', ALL, { ...LATE, isSought: false }, 'join'],
   ['its port differs', ALL, { self: { ...self, sport: 2 } }, 'join'],
   ['the original answers', [...ALL, ...running('a')], {}, 'join'],
-  ['a member is older', [leader()], { hasOlderPeer: true }, 'join'],
   ['two voters are left', [leader(members('AB'))], {}, 'join'],
   ['the leader was rolled back', [leader(log(30, [1, 8]))], {}, 'stop'],
 ])("the verdict on a copy at its original's address if %s", (_, answers, place, verdict) => {

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import {
   judgeSplit,
-  type OwnSide,
+  type Side,
   type Standing,
 } from '../../../../../src/server/discovery/token/split-rules.ts'
 
-type Changes = Partial<Standing & Omit<OwnSide, 'standing'>>
+type Changes = Partial<Standing & Omit<Side, 'standing'>>
 
 /** A serving member of the cluster of a, b and c. */
-function member(id: string, changes: Changes = {}): OwnSide {
+function member(id: string, changes: Changes = {}): Side {
   const { cluster = 'f0', isStarting = false, hasLeader = true, ...standing } = changes
   const defaults = {
     id,
@@ -25,7 +25,7 @@ function member(id: string, changes: Changes = {}): OwnSide {
   return { cluster, isStarting, hasLeader, standing: { ...defaults, ...standing } }
 }
 
-function recovered(id: string, recovery: object | null = {}, changes: Changes = {}): OwnSide {
+function recovered(id: string, recovery: object | null = {}, changes: Changes = {}): Side {
   return member(id, {
     cluster: `f0.1-${id}`,
     voters: [id],
@@ -40,7 +40,7 @@ function recovered(id: string, recovery: object | null = {}, changes: Changes = 
   })
 }
 
-function soleVoter(lineage: number[], changes: Changes = {}): OwnSide {
+function soleVoter(lineage: number[], changes: Changes = {}): Side {
   return member('a', {
     voters: ['a'],
     lineage,
@@ -57,7 +57,7 @@ const FIVE = ['a', 'b', 'c', 'd', 'e']
 const MANY_CHANGES = Array.from({ length: 16 }, (_, at) => 100 + at)
 
 // biome-ignore format: a table
-const MEETINGS: [string, OwnSide, OwnSide, string][] = [
+const MEETINGS: [string, Side, Side, string][] = [
   ['a recovery that has never served yields to a serving cluster', UNSERVED, member('a'), 'needless, wait'],
   ['it also yields while that cluster elects a leader', UNSERVED, { ...WITNESS, hasLeader: false }, 'needless, continue'],
   ['it starts beside an old member that has lost its majority', UNSERVED, member('a', { hasLeader: false }), 'continue, wait'],
@@ -99,20 +99,10 @@ test.each(MEETINGS)('%s', (_, first, second, verdicts) => {
 
 test('no two servers stop for each other', () => {
   const sides = MEETINGS.flatMap(([, first, second]) => [first, second])
-  const stops = (own: OwnSide, other: OwnSide) =>
+  const stops = (own: Side, other: Side) =>
     !['continue', 'wait', 'dismiss'].includes(judgeSplit(own, other))
   const pairs = sides.flatMap((first) => sides.map((second) => [first, second] as const))
   expect(pairs.filter(([first, second]) => stops(first, second) && stops(second, first))).toEqual(
     [],
   )
-})
-
-test.each([
-  ['is starting', member('a'), UNSERVED, 'wait'],
-  ['was recovered and serves', WITNESS, recovered('c'), 'outdated'],
-  ['serves the old cluster', UNSERVED, member('a'), 'needless'],
-  ['stops by itself', recovered('c'), member('a'), 'continue'],
-  ['is of the same cluster', soleVoter([10]), member('b'), 'continue'],
-])('a server of protocol 14 %s', (_, own, other, verdict) => {
-  expect(judgeSplit(own, { ...other, standing: undefined })).toBe(verdict)
 })

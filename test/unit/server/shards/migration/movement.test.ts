@@ -9,7 +9,6 @@ import {
   rangesOf,
 } from '../../../../../src/protocol/cluster/shard-map.ts'
 import { SHARDS_MAX, type ShardState } from '../../../../../src/protocol/cluster/shard-state.ts'
-import { PROTOCOL } from '../../../../../src/protocol/cluster/versions.ts'
 import {
   type KnownShard,
   nextStep,
@@ -24,7 +23,6 @@ import { UNHINDERED } from '../../../../support/server/migration.ts'
 class Leaders {
   movedWidth = 0
   rangesMost = 0
-  protocol = PROTOCOL
   readonly #world = new World(1)
   readonly #shards: KnownShard[]
   readonly #base: number
@@ -82,8 +80,7 @@ class Leaders {
   }
 
   #viewOf(group: string, state: ShardState): KnownShard {
-    const { protocol } = this
-    return { group, leader: 'x', members: [], state, stateIndex: 1, flush: 0, protocol }
+    return { group, leader: 'x', members: [], state, stateIndex: 1, flush: 0 }
   }
 
   #stateOf(index: number): ShardState {
@@ -163,13 +160,4 @@ longTest('plans that are replaced halfway stay within the limit', () => {
     leaders.begin(world.integer(1, SHARDS_MAX), 8, world.integer(1, 200))
   leaders.reshard(3)
   expect(leaders.rangesMost).toBeLessThanOrEqual(RANGES_MAX)
-})
-
-test('a shard with an older server gets no keys under a layout that it would misread', () => {
-  const leaders = new Leaders(2)
-  leaders.protocol = 10
-  leaders.begin(3, 2, 100)
-  expect(leaders.movedWidth).toBe(0)
-  leaders.protocol = PROTOCOL
-  expect(leaders.reshard(3)).toBeCloseTo(1 / 3, 7)
 })

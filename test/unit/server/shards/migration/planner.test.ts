@@ -17,7 +17,6 @@ import {
   rangesOf,
 } from '../../../../../src/protocol/cluster/shard-map.ts'
 import type { ShardState } from '../../../../../src/protocol/cluster/shard-state.ts'
-import { PROTOCOL } from '../../../../../src/protocol/cluster/versions.ts'
 import {
   type KnownShard,
   nextStep,
@@ -49,7 +48,6 @@ class Shards {
       state,
       stateIndex: 1,
       flush: 0,
-      protocol: PROTOCOL,
     }
   }
 

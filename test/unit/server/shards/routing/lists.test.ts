@@ -58,7 +58,7 @@ function createServer(index: number, machine = machineOf(index)): Lists {
     },
     requestTimeoutMs: TIMEOUT_MS,
     view: (shard) => viewOf(shard),
-    send: (message) => sent.push(message),
+    send: (message) => sent.push(message) > 0,
     flush: deliver,
   })
 }
