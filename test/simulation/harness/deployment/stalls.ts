@@ -54,7 +54,9 @@ export const recoverAfterDemotions: FindRemedy = (site) => {
   const emptied = site.machines.filter(
     ({ id, lostIds }) => id === null && voters.some((voter) => lostIds.has(voter)),
   )
-  const hasDemoted = survivor?.replica?.raft.config.stopped?.length
+  // If the stopped machines return before the leader steps down, its last entry no longer names them.
+  const { raft, machine: applied } = survivor?.replica ?? {}
+  const hasDemoted = raft?.config.stopped?.length || applied?.config.stopped?.length
   if (site.leader || !hasDemoted || emptied.length < Math.max(2, voters.length / 2)) return null
   return () => {
     for (const machine of site.machines) {
