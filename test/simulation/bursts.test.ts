@@ -31,7 +31,7 @@ test('after a pause, a leader sends its overdue heartbeat before it reads more i
   const { host, replica } = leader ?? expect.unreachable()
   const { raft } = replica ?? expect.unreachable()
   host.pause()
-  await world.runFor(100)
+  await world.runFor(450) // more than the simulated heartbeat interval and the time for input
   const missedMs = raft.deadlineMs
   // The input that has arrived during the pause takes long, so no scheduled turn runs.
   world.soon = () => {}

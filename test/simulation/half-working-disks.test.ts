@@ -185,7 +185,8 @@ test('a leader whose disk alone is too small gives way, and the cache stays', as
   const pages = keys('page:', 50).map((key) => set(key, 'x'.repeat(4_000)))
   await ask(`${pages.join('')}mn\r\n`, 'MN\r\n')
   const leader = cluster.leader as ServerProcess
-  leader.host.disk.roomBytes = 2.6 * MIB
+  await cluster.pass(2_000) // by then the log has preallocated its next space
+  leader.host.disk.roomBytes = 2.4 * MIB
   await cluster.pass(4_000)
   expect(cluster.leader).not.toBe(leader)
   expect(cluster.leader?.replica?.machine.items.count).toBe(53)
