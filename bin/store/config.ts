@@ -317,7 +317,6 @@ function lineOf(name: string, value: string, shard?: number): string {
 function valueIn(stats: StatLines, { stat, unset }: Entry): string {
   if (stat === LISTS.keep.stat) return statOfList(keptEntriesOf(listsIn(stats)))
   const value = stats.get(stat) ?? unset
-  if (value === undefined)
-    throw new Error(`the server does not report ${stat}: it may run an older version`)
+  if (value === undefined) throw new Error(`the server does not report ${stat}`)
   return value
 }

@@ -11,7 +11,6 @@ import { printable } from '../protocol/printable.ts'
 import type { ClusterAccess } from './cluster.ts'
 import { ioForMembers } from './cluster.ts'
 import { fetchRoutedStatus } from './fetch-status.ts'
-import { withoutProgressCounters } from './legacy-status.ts'
 
 const RETRY_MS = 300
 /** No progress is reported for a change that completes within this time. */
@@ -66,7 +65,7 @@ export async function askFirstShard(
   return first ? askLeaderOf(cluster, status, first, request, read) : 'no shard is known'
 }
 
-/** Old servers reply `ERROR` without `end`, so append a request whose reply always has `end`. */
+/** An error may come without `end`, so this appends a request whose reply always has `end`. */
 export function withEndMarker(request: string): string {
   return `${request}\r\nget-servers`
 }
@@ -153,12 +152,14 @@ export async function waitUntil(
   }
 }
 
-/** The reply of versions before 0.9.0 to `cache-lease`. */
-const OLDER_READ_MODES = 'SERVER_ERROR the read mode is one of quorum, lease'
+/** Strips durations and entry counts, so that a `waiting` reason is printed only once. */
+function withoutProgressCounters(reason: string): string {
+  return reason.replace(/[\d.,]+ (ms|s|entries)\b/g, '')
+}
 
 export function whyNotDone([line = '']: string[]): string | null {
   const [word = '', ...why] = line.split(' ')
-  if (errorReplyOf(line)?.kind === 'unknownCommand' || line === OLDER_READ_MODES)
+  if (errorReplyOf(line)?.kind === 'unknownCommand')
     throw new RefusedError('the leader is too old for this: upgrade it first')
   if (word === 'refused') throw new RefusedError(why.join(' '))
   return DONE.includes(word) ? null : why.join(' ')

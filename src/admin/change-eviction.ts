@@ -38,7 +38,7 @@ export async function changeEviction(
 ): Promise<Reclassified | null> {
   const awaitVersion = (version: string): Promise<void> =>
     changeAllShards(cluster, withEndMarker(`eviction version ${version}`), timeoutMs, say)
-  await awaitVersion('0') // fails unless all shards support eviction
+  await awaitVersion('0') // nothing is changed while a shard has no leader
   const { word } = LISTS[name]
   const request = `eviction ${how === 'replace' ? '' : `${how} `}${word} ${wordsOfList(prefixes)}`
   let version = ''

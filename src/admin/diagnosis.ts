@@ -26,7 +26,6 @@ import { backupOf, backupProblems } from './backup-status.ts'
 import { accessOf } from './differences.ts'
 import { describeAgo, describeLag, describeSpan, secondsText, shortSizeText } from './format.ts'
 import { connectionsOf, isDiskFull, isDiskLow, mayBeStuck } from './gauges.ts'
-import { memberConditions, processConditions } from './legacy-status.ts'
 import { memoryProblems, unkeptSessions } from './memory-problems.ts'
 import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
 import { isUnresponsive, type Observation, ownStatusOf, whyOffline } from './observation.ts'
@@ -59,6 +58,8 @@ const CERTIFICATE_WARNING_S = 14 * 86_400
 /** Servers learn of a new leader of another shard within a second. */
 const UNREACHABLE_MS = 2_000
 const STALLED_MS = 60_000
+/** The oldest release whose servers the commands and the web page work with. */
+const OLDEST_VERSION = '0.9.0'
 
 const NO_PEER_ADDRESS: Details = {
   summary: 'This server has no peer address',
@@ -298,13 +299,16 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
   }
   if (member.alive === false) {
     const silence = lastHeardMsAgo === null ? observation.silences.get(server)?.text : undefined
-    const note = describeConditions(memberConditions(member))
+    const note = describeConditions(member.conditions ?? [])
     const why = note ?? silence ?? `last heard ${describeAgo(lastHeardMsAgo)}`
     const text = why.startsWith('did not answer') ? why : `does not answer: ${why}`
     add('serverUnreachable', text, { advice: startAgain([member]) })
     return problems
   }
   for (const fault of faultsOf(member)) add(problemCodeOf(fault), fault.text)
+  if (isTooOld(member)) {
+    add('serverTooOld', `runs version ${member.version}, but needs ${OLDEST_VERSION} or later`)
+  }
   if (isDiskLow(member) && !problems.some(({ code }) => code === 'diskFull')) {
     const { diskFreeBytes: free, diskKeptBytes: kept } = member
     add(
@@ -321,6 +325,10 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
     add('followerBehind', `is ${describeLag(lag ?? 0, lagBytes)} behind the leader`)
   }
   return problems
+}
+
+function isTooOld({ version }: MemberOverview): boolean {
+  return version !== null && version.localeCompare(OLDEST_VERSION, 'en', { numeric: true }) < 0
 }
 
 /** A server with data of another cluster, or of this one from before it was recovered. */
@@ -352,7 +360,7 @@ function reportedProblems(
   const statuses = [status, ...told.values(), ...balancers.flatMap((each) => each.status ?? [])]
   const problems = new Map<string, ProblemDraft>()
   for (const from of statuses) {
-    for (const condition of processConditions(from)) {
+    for (const condition of from.conditions ?? []) {
       const { code, text, shard } = condition
       if (code === 'diskRefusals' && isOfFollowers) continue
       const key = `${code} ${shard} ${text}`

@@ -129,13 +129,13 @@ function lowerLimits(members: readonly MemberOverview[], whole: string): Differe
   })
 }
 
-/** Groups the members that report an uptime by their version. */
+/** Groups the members that report a version by that version. */
 export function byVersion(
   members: readonly MemberOverview[],
 ): readonly (readonly [version: string, members: readonly MemberOverview[]])[] {
   const groups = Map.groupBy(
-    members.filter(({ uptimeS }) => uptimeS !== null),
-    ({ version }) => (version === null ? 'an older version' : `version ${version}`),
+    members.filter(({ version }) => version !== null),
+    ({ version }) => `version ${version}`,
   )
   return [...groups]
 }

@@ -33,9 +33,8 @@ export function connectionsOf(
 
 /** The log counts as free space: it grows into whatever is spare, and each snapshot compacts it. */
 export function isDiskLow(stats: MemberStats): boolean {
-  const { diskFreeBytes: free, diskKeptBytes: kept, logBytes } = stats
-  if (free === null || kept === null) return false
-  const warningBytes = stats.diskWarningBytes ?? 2 * kept
+  const { diskFreeBytes: free, diskWarningBytes: warningBytes, logBytes } = stats
+  if (free === null || warningBytes === null) return false
   return free < warningBytes / 2 || free + (logBytes ?? 0) < warningBytes
 }
 

@@ -14,7 +14,6 @@ import type { ClusterAccess } from './cluster.ts'
 import { ioForMembers } from './cluster.ts'
 import { contactWith } from './contact.ts'
 import { fetchStatus } from './fetch-status.ts'
-import { isStatusOf } from './legacy-status.ts'
 import type { BalancerAnswer, Observation, QueryFailure, Sample } from './observation.ts'
 import { isMember } from './observed-shard.ts'
 
@@ -107,7 +106,8 @@ async function askServers(
     try {
       const sample = await askStats(servers, member)
       const status = await fetchStatus(servers, [addressOf(member)], 'server', TIMEOUT_MS)
-      if (!isStatusOf(member, status)) throw new Error('another server answers at its address')
+      if (status.server === undefined) throw new Error('its version is too old')
+      if (status.server !== id) throw new Error('another server answers at its address')
       answering.add(id)
       told.set(id, status)
       samples.set(id, sample)

@@ -8,6 +8,7 @@
 import { addressText } from '../io/io.ts'
 import { MIB } from '../protocol/bytes.ts'
 import {
+  forDisplay,
   type HealthCondition,
   NORMAL_STATES,
   NOT_MEMBER,
@@ -23,7 +24,6 @@ import {
   quorumSize,
 } from '../protocol/cluster/status.ts'
 import { byShard, type ShardPart } from './by-shard.ts'
-import { memberConditions } from './legacy-status.ts'
 import { type MemberStats, statsOf } from './member-stats.ts'
 import { isLoginRequired, isUnresponsive, type Observation, whyOffline } from './observation.ts'
 
@@ -107,6 +107,10 @@ export function whyLeaderless({
   return cluster === null ? why : why.replaceAll(cluster, withoutShard(cluster))
 }
 
+function memberConditions({ conditions = [] }: Noted): readonly HealthCondition[] {
+  return conditions.map(forDisplay)
+}
+
 /** False for a server that has registered but is in no configuration. */
 export function isMember(member: Noted): boolean {
   return memberConditions(member).every(({ code }) => code !== 'notMember')
@@ -188,7 +192,7 @@ function correctedStatus({ status, told }: Observation, newest: ClusterStatus): 
     const known = newest.members.find(({ id }) => id === member.id)
     const reported = isMember(member) ? memberConditions(member) : []
     const conditions = known || reported.length > 0 ? reported : [NOT_MEMBER]
-    return { ...member, voter: known?.voter ?? false, ...noted(conditions) }
+    return { ...member, voter: known?.voter ?? false, conditions, ...noted(conditions) }
   })
   const others = newest.members.filter(({ id }) => members.every((member) => member.id !== id))
   const all = { ...status, members: [...members, ...others] }

@@ -82,7 +82,7 @@ export function overviewOf(observation: Observation): Overview {
     leader: first.leader,
     whyNoLeader: whyNotAllLead(states),
     membership: first.membership,
-    reads: first.reads ?? status.reads ?? null, // older versions have only one mode
+    reads: first.reads ?? status.reads ?? null,
     mayFail: mayFailInEach(states),
     votersAlive: sum(states.map((state) => toleranceOf(state).votersAlive)) ?? 0,
     problems: diagnose(observation),

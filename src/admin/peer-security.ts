@@ -14,14 +14,11 @@ export interface NamedPeerTransport {
   readonly gate: PeerTransportStatus
 }
 
-/** Old versions do not report it, and have no cluster key. */
-const NO_CLUSTER_KEY = { keys: [], acceptsPlain: true, dropped: {} }
-
 export function peerTransportsOf({ told, balancers }: Observation): NamedPeerTransport[] {
   const servers = [...told].sort(([a], [b]) => a.localeCompare(b))
   const others = balancers.map((each) => [addressText(each), each.status] as const)
   return [...servers, ...others].flatMap(([name, status]) => {
-    return status ? [{ name, gate: status.gate ?? NO_CLUSTER_KEY }] : []
+    return status?.gate ? [{ name, gate: status.gate }] : []
   })
 }
 

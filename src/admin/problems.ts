@@ -303,6 +303,12 @@ const DEFINITIONS = {
       otherwise: 'Check its version and its --cluster-key, and read its log.',
     },
   },
+  /** A server's version is no longer supported. Other facts about it may be wrong, and commands may fail. */
+  serverTooOld: {
+    ...WARNING,
+    summary: '{server} is too old',
+    advice: 'Upgrade it, as the changelog describes. Until then, use the commands of its version.',
+  },
   diskLow: { ...WARNING, kind: 'disk', summary: '{server} is low on disk space', advice: ADD_DISK },
   /** Kept items that may not be evicted use 90% of the memory limit. */
   memoryLow: { ...WARNING, summary: '{server} is near its memory limit', advice: ADD_MEMORY },

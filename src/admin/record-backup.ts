@@ -7,7 +7,7 @@ import type { ClusterAccess } from './cluster.ts'
 const TIMEOUT_MS = 10_000
 
 /**
- * Resolves once the result is committed, or at once if a server is too old to record it.
+ * Resolves once the result is committed, or at once if the leader refuses it because its files are lost.
  * @param startMs When the backup began, by this process's monotonic clock.
  * @throws Error on timeout.
  */

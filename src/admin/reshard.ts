@@ -5,7 +5,6 @@ import { HASHES, widthOf } from '../protocol/cluster/hash-ranges.ts'
 import { askFirstShard, waitUntil, whyNotDone } from './ask-leader.ts'
 import type { ClusterAccess } from './cluster.ts'
 import { secondsText } from './format.ts'
-import { reshardingStage } from './legacy-status.ts'
 import type { Observation } from './observation.ts'
 import { overviewOf, shardsOf } from './overview.ts'
 
@@ -50,6 +49,12 @@ export class PlanRequest {
     this.#percentMin = Math.min(this.#percentMin, percent)
     return `${this.#percentMin.toFixed(1)} %${stage}`
   }
+}
+
+/** Splits the reply to `shard-count`, which has no field for the percentage left. */
+export function reshardingStage(progress: string): { percent: number | null; stage: string } {
+  const [head = '', percent] = /^([\d.]+) %/.exec(progress) ?? []
+  return { percent: percent ? Number(percent) : null, stage: progress.slice(head.length) }
 }
 
 /** Resolves when no batch is in flight any more. */

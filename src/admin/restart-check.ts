@@ -2,7 +2,6 @@
 
 import { describeConditions } from '../protocol/cluster/conditions.ts'
 import { diagnose } from './diagnosis.ts'
-import { memberConditions } from './legacy-status.ts'
 import { isUnjoined } from './missing-servers.ts'
 import type { Observation } from './observation.ts'
 import {
@@ -54,7 +53,7 @@ function whyNoneMayStopIn(shard: ObservedShard): string | null {
     }
     // The member detects a corrupt log shortly before its leader learns of it.
     const self = selfOf(own, id)
-    const note = self && describeConditions(memberConditions(self))
+    const note = self && describeConditions(self.conditions ?? [])
     if (note) return `${name} ${note}`
     if (lag === null) return `the replication lag of ${name} is unknown`
   }

@@ -13,36 +13,31 @@ export interface SingleServer extends StoreFacts {
   readonly address: string | null
   /** Its path; null for a user who is not an administrator. */
   readonly dataDirectory: string | null
-  /** Whether the server supports `raftcached invite`. */
-  readonly canInvite: boolean
+  /** Always true: the server supports `raftcached invite`. */
+  readonly canInvite: true
 }
 
 /** A server with a load balancer is part of a cluster, even while it is the only member. */
-export function isSingleServer({
-  status,
-  samples,
-}: Pick<Observation, 'status' | 'samples'>): boolean {
-  const { members, shards, server, leader, isStandalone, hasToken } = status
-  if (shards || members.length !== 1 || server === undefined || leader !== server) return false
-  // Before version 0.5, only its statistics show that a server is standalone.
-  return isStandalone || hasToken || samples.get(server)?.stats.get('load_balancers') === '-'
+export function isSingleServer({ status }: Pick<Observation, 'status'>): boolean {
+  const { members, server, leader, isStandalone = false, hasToken = false } = status
+  return (isStandalone || hasToken) && members.length === 1 && leader === server
 }
 
-export function serverKindOf(observation: Observation): ServerKind {
-  const { hasToken, hasPeerList, isStandalone } = observation.status
+export function serverKindOf({ status }: Observation): ServerKind {
+  const { hasToken, hasPeerList, isStandalone } = status
   if (hasToken) return hasPeerList ? 'peers' : 'token'
-  return isStandalone || isSingleServer(observation) ? 'standalone' : 'dedicated'
+  return isStandalone ? 'standalone' : 'dedicated'
 }
 
 export function singleServerOf(observation: Observation, store: StoreFacts): SingleServer | null {
   if (!isSingleServer(observation)) return null
-  const { status, settings } = observation
+  const { settings } = observation
   const directory = settings?.get('data_directory')
   return {
     address: settings ? addressIn(settings) : null,
     ...store,
     dataDirectory: directory ? textOf(unescapeKey(directory)) : null,
-    canInvite: status.isStandalone === true || status.hasToken === true,
+    canInvite: true,
   }
 }
 

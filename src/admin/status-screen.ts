@@ -11,7 +11,6 @@ import type { ClusterStatus } from '../protocol/cluster/status.ts'
 import { printableMessage } from '../protocol/printable.ts'
 import { counted } from '../protocol/words.ts'
 import { besides } from './differences.ts'
-import { withoutTimeUntilDead } from './legacy-status.ts'
 import { clusterName, memberLines } from './member-lines.ts'
 import { observationFrom } from './observation.ts'
 import { hasStatistics, type Overview, overviewOf } from './overview.ts'
@@ -98,6 +97,11 @@ function problemLines(problem: Problem, look: ScreenOptions): string[] {
     ...wrapped(whole, look.columns, '! ').map((line) => look.paint(style, line)),
     ...(look.isVerbose ? commandLines(commands, look) : []),
   ]
+}
+
+/** Strips `--evict-after` from a text that quotes the leader's note about an unresponsive voter. */
+function withoutTimeUntilDead(text: string): string {
+  return text.replace(/, dead after \d+ s/, '')
 }
 
 function differenceLines({ problems, differences }: Overview, look: ScreenOptions): string[] {

@@ -82,7 +82,6 @@ function visibleLists(settings: Settings, userPrefix: string): StoreFacts['prefi
     coversPrefix([word], userPrefix) || unescapeKey(word).startsWith(userPrefix)
   const { evict, keep, except, keepId } = listsOf((name) => lists[name].filter(applies))
   const { exceptSuffix } = lists
-  // Released scripts compare the whole object, so the newer lists are absent while they are empty.
   return {
     evict,
     keep,

@@ -285,13 +285,11 @@ function version({ version, nodeVersion, uptimeS }: MemberStats): ViewTopic | nu
 }
 
 function machines(
-  { canInvite, dataDirectory }: SingleServer,
+  { dataDirectory }: SingleServer,
   { hasToken }: Overview,
   flags: string,
 ): ViewTopic {
   const advising = (...note: Phrase) => topic('Machines', NO_FAILOVER, note)
-  if (!canInvite)
-    return advising('to add machines, upgrade this server, then run raftcached invite')
   // Without --cluster, the command would restart the service, which is another server.
   if (dataDirectory !== null && dataDirectory !== SERVICE_DIRECTORY) {
     if (hasToken) {

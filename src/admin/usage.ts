@@ -3,6 +3,7 @@ import { keyString } from '../client/key-strings.ts'
 import { largestOf, mergedPrefixes, readUsage, type Usage } from '../protocol/cluster/usage.ts'
 import { unescapeKey } from '../protocol/escaped-key.ts'
 import { errorReplyOf } from '../protocol/memcached/error-replies.ts'
+import { WRONG_PROTOCOL } from '../protocol/words.ts'
 import { askAllLeaders, withEndMarker } from './ask-leader.ts'
 import type { ClusterAccess } from './cluster.ts'
 
@@ -31,7 +32,5 @@ export async function fetchUsage(cluster: ClusterAccess): Promise<ClusterUsage> 
 function usageIn([line = '']: readonly string[]): Usage {
   const usage = readUsage(line)
   if (usage) return usage
-  const error = errorReplyOf(line)
-  const isOld = !error || error.kind === 'unknownCommand'
-  throw new Error(isOld ? 'a leader is too old to report its usage: upgrade it' : error.message)
+  throw new Error(errorReplyOf(line)?.message ?? `a leader ${WRONG_PROTOCOL}`)
 }

@@ -3,9 +3,13 @@
  */
 import { changeShardOf, fetchShards } from '../../../src/admin/ask-leader.ts'
 import type { ClusterAccess } from '../../../src/admin/cluster.ts'
-import { reshardingStage } from '../../../src/admin/legacy-status.ts'
 import { observe } from '../../../src/admin/observe.ts'
-import { describeResharding, reshardCluster, stopResharding } from '../../../src/admin/reshard.ts'
+import {
+  describeResharding,
+  reshardCluster,
+  reshardingStage,
+  stopResharding,
+} from '../../../src/admin/reshard.ts'
 
 /** The minimum interval between progress lines that differ only in the percentage. */
 const PROGRESS_MS = 2_000

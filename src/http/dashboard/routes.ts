@@ -161,7 +161,7 @@ function accessOf({ user }: HttpCall, observation: Observation): PagePermissions
   return { right: observation.told.size > 0 ? 'noUsers' : 'unknown', prefix: '' }
 }
 
-/** Queries the servers that just replied, omitting any that has since failed or is too old. */
+/** Queries the servers that just replied, omitting any that has since failed. */
 async function askRecords(
   io: Io,
   observation: Observation,

@@ -1,7 +1,6 @@
 /** Computes the page's data from an observation and the servers' recent history. Pure. */
 
 import { connectionsOf, diskOf, memoryOf } from '../../admin/gauges.ts'
-import { isDeclaredDead } from '../../admin/legacy-status.ts'
 import type { Observation } from '../../admin/observation.ts'
 import { isUnresponsive, migrationProgress } from '../../admin/observation.ts'
 import {
@@ -78,7 +77,7 @@ export function snapshotOf(
     requests: requestsOf(heard),
     cache: cacheFiguresOf(
       shards.map((shard) =>
-        records.flatMap(({ id, cache }) => (cache && shard.members.includes(id) ? [cache] : [])),
+        records.flatMap(({ id, cache }) => (shard.members.includes(id) ? [cache] : [])),
       ),
     ),
     events: [...events, ...ownEvents].sort((a, b) => a.atMs - b.atMs).slice(-EVENTS_MAX),
@@ -165,4 +164,9 @@ function requestsOf({ atMs: nowMs, records }: SnapshotInput): Second[] {
   }
   const whole = [...seconds.values()].filter(([atS]) => 1_000 * atS <= nowMs - COUNTED_MS)
   return whole.sort((a, b) => a[0] - b[0])
+}
+
+/** Whether a member has been unresponsive for `--evict-after`. Only its leader's note says so. */
+function isDeclaredDead(note: string | null): boolean {
+  return /(^|; )dead /.test(note ?? '')
 }

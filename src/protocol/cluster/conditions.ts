@@ -50,7 +50,7 @@ export type ConditionCode = MemberCode | ProcessCode
 
 const CONDITION = {
   code: extensible<ConditionCode>(),
-  /** Human-readable. Only admin/legacy-status.ts may parse it. */
+  /** Human-readable. */
   text: isText,
   /** The affected shard, if any. */
   shard: optional(isCount),
@@ -68,9 +68,9 @@ export const LOADING_DATA: HealthCondition = {
 }
 
 export const NOTED = {
-  /** The joined texts; null for a healthy voter. Frozen: releases up to 8ffca87 parse it. */
+  /** The joined texts; null for a healthy voter. */
   note: orNull(isText),
-  /** Absent if there are none, or if the note comes from one of those releases. */
+  /** Absent if there are none. */
   conditions: optional(areConditions),
 }
 /** The conditions of a member. */
@@ -85,7 +85,7 @@ export function isStarting({ conditions = [] }: Noted): boolean {
   return conditions.some(({ code }) => code === 'serverStarting')
 }
 
-/** By code, the frozen beginning of a condition's text, and the words that people see instead. */
+/** By code, the beginning of a condition's text as servers send it, and the words that people see instead. */
 const WORDINGS: Readonly<Partial<Record<ConditionCode, readonly [string, string]>>> = {
   standby: ['learner, stands by', 'learner, standby'],
   removalBlocked: ['shall leave, kept', 'cannot be removed yet'],
@@ -96,9 +96,9 @@ const WORDINGS: Readonly<Partial<Record<ConditionCode, readonly [string, string]
 
 /** The condition with its text in standard terms. */
 export function forDisplay(condition: HealthCondition): HealthCondition {
-  const [frozen, words] = WORDINGS[condition.code] ?? []
-  if (frozen === undefined || !condition.text.startsWith(frozen)) return condition
-  return { ...condition, text: `${words}${condition.text.slice(frozen.length)}` }
+  const [sent, words] = WORDINGS[condition.code] ?? []
+  if (sent === undefined || !condition.text.startsWith(sent)) return condition
+  return { ...condition, text: `${words}${condition.text.slice(sent.length)}` }
 }
 
 /** @returns null if there are no conditions. */

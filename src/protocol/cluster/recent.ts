@@ -73,8 +73,7 @@ const RECENT = {
   events: listOf(shaped(EVENT), EVENTS_MAX),
   /** The events of the audit trail, if an administrator asked with the word `audit`. */
   audit: optional(listOf(shaped(EVENT), EVENTS_MAX)),
-  /** Absent from older servers. */
-  cache: optional(shaped(fieldsOf(CACHE_COUNTS, isCount))),
+  cache: shaped(fieldsOf(CACHE_COUNTS, isCount)),
   /** Unresponsive load balancers, as `host:port`. */
   silentBalancers: listOf(isName, NAMES_MAX),
   /** The resharding plan (`Plan`); null if resharding was never requested. */
@@ -87,7 +86,7 @@ export function recentReply(recent: Recent): string {
   return `STAT recent ${Buffer.from(JSON.stringify(recent)).toString('latin1')}\r\nEND\r\n`
 }
 
-/** @returns null for any other reply, such as that of an older server. */
+/** @returns null for any other reply, such as an error. */
 export function readRecent([line = '']: readonly string[]): Recent | null {
   const object = parseObject(Buffer.from(parseStat(line)?.[1] ?? '', 'latin1').toString())
   return hasShape(object, RECENT) ? object : null

@@ -151,7 +151,7 @@ const MEMBER_STATUS = {
   protocol: optional(isCount),
   /** From a load balancer: how long the server has run without its shard's leader adding it. */
   unjoinedMs: optional(isNumber),
-  /** Reported only by load balancers, for servers that send it. */
+  /** Reported only by load balancers. */
   access: optional(shaped(CLIENT_ACCESS)),
 }
 export type MemberStatus = Shaped<typeof MEMBER_STATUS>
@@ -181,9 +181,9 @@ const CLUSTER_STATUS = {
   isRelaying: optional(isBoolean),
   /** Why the answering member of a token cluster has no peer address; absent if it has an address. */
   whyNoAddress: optional(isText),
-  /** In a token cluster: the responding server's `--max-voters` and `--evict-after`; absent before version 0.6. */
+  /** In a token cluster: the responding server's `--max-voters` and `--evict-after`. */
   membershipRules: optional(shaped({ votersMax: isNumber, evictAfterMs: isNumber })),
-  /** Present if the responding server has no peer port; absent before version 0.5. */
+  /** Present if the responding server has no peer port. */
   isStandalone: optional(isBoolean),
   /** Migration progress; absent if no migration is pending or the server does not know. */
   moving: optional(isText),
@@ -198,15 +198,15 @@ const CLUSTER_STATUS = {
   backup: optional(shaped(BACKUP_STATUS)),
   /** From a server: the lost servers of its own shard; absent if there are none. */
   lostServers: optional(listOf(shaped(LOST_SERVER_STATUS), LISTED_MAX)),
-  /** The responding server's ID; absent for load balancers and old versions. */
+  /** The responding server's ID; absent for load balancers. */
   server: optional(isName),
-  /** Conditions observed by the responding process; absent in old versions. */
+  /** Conditions observed by the responding process. */
   conditions: optional(areConditions),
-  /** The responding process's peer transport; absent in old versions. */
+  /** The responding process's peer transport. */
   gate: optional(shaped(PEER_TRANSPORT_STATUS)),
-  /** The responding process's client security requirements; absent in old versions. */
+  /** The responding process's client security requirements. */
   access: optional(shaped(CLIENT_ACCESS)),
-  /** Where other machines need no login. It is no condition, which would fail the `--check` of earlier versions. */
+  /** Where other machines need no login. It is no condition, because it is only advisory. */
   openPorts: optional(listOf(isText, Number.POSITIVE_INFINITY)),
   /** The responding process's settings that do not take effect as written; no condition either. */
   settingWarnings: optional(listOf(isText, Number.POSITIVE_INFINITY)),

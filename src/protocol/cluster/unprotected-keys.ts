@@ -33,8 +33,6 @@ export interface Unprotected {
   readonly except: PrefixList
   /** Whether they are in a volatile cache. */
   readonly isVolatile: boolean
-  /** Whether the server is older than 0.5, and so has no `--add`, and empties a volatile cache at a change. */
-  readonly isOlder?: boolean
 }
 
 export interface KeepAdvice {
@@ -59,7 +57,6 @@ export function statsOfUnprotected(unprotected: Unprotected): [name: string, val
     statOfList(those.map((each) => `${each.software}/${each.use}/${escapeKey(entryOf(each))}`))
   const lines: [string, string][] = [
     ['unprotected_keys', statOf(found.filter(({ form }) => !form))],
-    // An older command would take a form for a prefix.
     ['unprotected_ids', statOf(found.filter(({ form }) => form))],
     ['keep_prefixes', statOfList(keep)],
     ['except_prefixes', statOfList(except)],
@@ -88,7 +85,6 @@ export function readUnprotected(stats: ReadonlyMap<string, string>): Unprotected
     keep: list('keep_prefixes'),
     except: list('except_prefixes'),
     isVolatile,
-    ...(!stats.has('kept_evictions') && { isOlder: true }),
   }
 }
 
@@ -114,15 +110,6 @@ export function keepAdviceFor(unprotected: Unprotected): KeepAdvice | null {
   const kept = missingIn(keep, wanted)
   const why = whyNoPrefixList([...keep, ...kept]) ?? whyNoPrefixList(unionOf(except, locks))
   if (why) return { text: `${what}: add them to keep, but ${why}`, commands: [] }
-  if (unprotected.isOlder) {
-    const loss = unprotected.isVolatile
-      ? ', but with this version the change empties the volatile cache'
-      : ''
-    return {
-      text: `${what}: add them to keep, also in the flags of raftcached serve${loss}`,
-      commands: [],
-    }
-  }
   const edits = [
     ['except --remove', tooWide],
     ['except --add', locks],

@@ -51,7 +51,7 @@ export function usageReply(usage: Usage): string {
   return `STAT usage ${JSON.stringify(usage)}\r\nEND\r\n`
 }
 
-/** @returns null for any other reply, such as that of an older server. */
+/** @returns null for any other reply, such as an error. */
 export function readUsage(line: string): Usage | null {
   const [name, value = ''] = parseStat(line) ?? []
   const object = name === 'usage' ? parseObject(value) : null

@@ -1,6 +1,7 @@
 /** Builders for cluster observations. The defaults describe three healthy servers. */
 
 import type { Observation, QueryFailure, Sample } from '../../../src/admin/observation.ts'
+import { type ConditionCode, type Noted, noted } from '../../../src/protocol/cluster/conditions.ts'
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
 
 export const LOGIN: QueryFailure = { code: 'loginRequired', text: 'wants a login' }
@@ -29,6 +30,10 @@ export function member(at: number, overrides: Partial<MemberStatus> = {}): Membe
     note: null,
     ...overrides,
   }
+}
+
+export function withCondition(code: ConditionCode, text: string): Noted {
+  return noted([{ code, text }])
 }
 
 export function status(overrides: Partial<ClusterStatus> = {}): ClusterStatus {

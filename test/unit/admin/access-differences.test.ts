@@ -28,7 +28,7 @@ function differences(third: ClientAccess | undefined, balancer?: ClientAccess) {
   return differences.map(({ text }) => text)
 }
 
-test('nothing is shown if all agree, or if a server is too old to report it', () => {
+test('nothing is shown if all agree, or if a server has not reported it', () => {
   expect([differences(GUARDED), differences(undefined)]).toEqual([[], []])
 })
 

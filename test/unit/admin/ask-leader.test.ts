@@ -45,7 +45,6 @@ test('a setting reaches a shard that the load balancer does not list yet', async
   expect(changes).toEqual(Array(3).fill(['read-mode lease']))
 })
 
-test('an older leader that does not know cache-lease is told apart from a pending change', () => {
-  const reply = 'SERVER_ERROR the read mode is one of quorum, lease'
-  expect(() => whyNotDone([reply])).toThrow('too old for this: upgrade it first')
+test('a leader that does not know a request is told apart from a pending change', () => {
+  expect(() => whyNotDone(['ERROR'])).toThrow('too old for this: upgrade it first')
 })

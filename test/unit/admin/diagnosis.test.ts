@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { diagnose } from '../../../src/admin/diagnosis.ts'
-import { isStatusOf } from '../../../src/admin/legacy-status.ts'
 import { logProblems } from '../../../src/admin/monitor.ts'
 import type { Observation } from '../../../src/admin/observation.ts'
 import { PROBLEMS, type Problem, problem, renderProblem } from '../../../src/admin/problems.ts'
@@ -26,7 +25,6 @@ const codes = (given: Observation) => diagnose(given).map(({ code }) => code)
 test('the code decides, whatever the text says', () => {
   expect(codes(withThird(noted([{ code: 'diskSlow', text: 'no member' }])))).toEqual(['diskSlow'])
   expect(codes(withThird(noted([{ code: 'standby', text: 'slow disk' }])))).toEqual([])
-  expect(codes(reporting({ moving: 'has declined', conditions: [] }))).toEqual([])
 })
 
 test.each(['fromTheFuture', 'constructor'])('the unknown code %s is a problem', (code) => {
@@ -36,9 +34,13 @@ test.each(['fromTheFuture', 'constructor'])('the unknown code %s is a problem', 
   ])
 })
 
-test('conditions that an old load balancer passes on without their note are outdated', () => {
-  const conditions = [{ code: 'diskSlow', text: 'slow disk' }] as const
-  expect(codes(withThird({ note: null, conditions }))).toEqual([])
+test.each([
+  ['0.8.0', ['serverTooOld']],
+  ['0.9.0', []],
+  ['0.10.0', []],
+])('a server of version %s has the problems %j', (version, expected) => {
+  const samples = new Map([[IDS[2], sample(0, { store_version: version })]])
+  expect(codes({ ...reporting({}), samples })).toEqual(expected)
 })
 
 test('a follower that is far behind in bytes, but not in entries, blocks a restart', () => {
@@ -72,7 +74,12 @@ test('a server that cannot join because of its version is asked to upgrade', () 
 
 test('a disk is not low because of a log that the next snapshot compacts', () => {
   const disk = (log_bytes: number) => {
-    const stats = sample(0, { disk_free: 1_300, disk_kept_free: 768, log_bytes })
+    const stats = sample(0, {
+      disk_free: 1_300,
+      disk_kept_free: 768,
+      disk_warning_free: 1_536,
+      log_bytes,
+    })
     return { ...reporting({}), samples: new Map([[IDS[0], stats]]) }
   }
   expect(codes(disk(500))).toEqual([])
@@ -84,11 +91,6 @@ test('full memory is critical, but does not hold up the restart that raises the 
   const full = { ...reporting({}), samples }
   expect(diagnose(full)).toMatchObject([{ code: 'memoryFull', severity: 'critical' }])
   expect(whyNoneMayStop(full)).toBe(null)
-})
-
-test('a process that reports its ID is not mistaken for another member', () => {
-  const loading = status({ leader: null, members: [], server: IDS[1] })
-  expect([member(2), member(3)].map((each) => isStatusOf(each, loading))).toEqual([true, false])
 })
 
 test('a process that refuses the login does not revive the dead member that had its address', () => {

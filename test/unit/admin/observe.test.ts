@@ -9,7 +9,7 @@ import { withTls } from '../../../src/client/tls.ts'
 import { verdictOf } from '../../../src/http/dashboard/verdict.ts'
 import { createNodeIo } from '../../../src/io/node-js.ts'
 import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster/status.ts'
-import { member, status } from '../../support/bin/sightings.ts'
+import { member, status, withCondition } from '../../support/bin/sightings.ts'
 
 const io = createNodeIo()
 const HOST = '127.0.0.1'
@@ -38,6 +38,7 @@ async function listen(answer: () => ClusterStatus, isMute = false): Promise<numb
 function toldBy(self: number, members: readonly MemberStatus[]): ClusterStatus {
   const id = `0000000${self}`
   return status({
+    server: id,
     members: members.map((each) => (each.id === id ? each : { ...each, term: null })),
   })
 }
@@ -50,7 +51,7 @@ test('an empty server at the address of a dead voter is not mistaken for it', as
     member(1, first),
     member(2, second),
     member(3, third), // its load balancer has heard it a moment ago
-    member(4, { ...third, voter: false, note: 'learner, stands by' }),
+    member(4, { ...third, voter: false, ...withCondition('standby', 'learner, stands by') }),
   )
   const port = await listen(() => status({ members }))
   const asked = [{ host: HOST, port }]
@@ -63,7 +64,7 @@ test('an empty server at the address of a dead voter is not mistaken for it', as
 })
 
 test('a server that has not joined a cluster is not mistaken for a dead voter', async () => {
-  const unjoined = status({ cluster: null, leader: null, members: [] })
+  const unjoined = status({ server: '00000002', cluster: null, leader: null, members: [] })
   const address = { cip: HOST, cport: await listen(() => unjoined) }
   const members = [
     member(1, { ...address, alive: false }),

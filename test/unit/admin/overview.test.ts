@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { secondsText, shortCountText, shortSizeText } from '../../../src/admin/format.ts'
 import { overviewOf } from '../../../src/admin/overview.ts'
 import { whyNoneMayStop } from '../../../src/admin/restart-check.ts'
+import { noted } from '../../../src/protocol/cluster/conditions.ts'
 import {
   LOGIN,
   member,
@@ -10,6 +11,7 @@ import {
   reportedBy,
   sample,
   status,
+  withCondition,
 } from '../../support/bin/sightings.ts'
 
 const shown = (at: number, given = observation()) => overviewOf(given).members[at - 1]
@@ -56,7 +58,7 @@ describe('lag', () => {
   test('is absent without a leader, and for a non-member', () => {
     const leaderless = observation({ status: status({ leader: null, whyNoLeader: 'why' }) })
     expect(shown(2, leaderless)?.lag).toBe(null)
-    const members = [member(1), member(2), member(3, { note: 'no member' })]
+    const members = [member(1), member(2), member(3, withCondition('notMember', 'no member'))]
     expect(shown(3, observation({ status: status({ members }) }))?.lag).toBe(null)
   })
 })
@@ -66,7 +68,10 @@ test('is completed by the leader if the queried server lacks data about its peer
   const told = status({ membership: null, members: [member(1), member(2, unknown)] })
   const leaderStatus = status({
     membership: 'waiting',
-    members: [member(1), member(2, { alive: false, lastHeardMsAgo: 9_000, note: 'dead 9 s' })],
+    members: [
+      member(1),
+      member(2, { alive: false, lastHeardMsAgo: 9_000, ...withCondition('cutOff', 'dead 9 s') }),
+    ],
   })
   const overview = overviewOf(
     observation({ status: told, told: reportedBy(1, leaderStatus), balancers: [] }),
@@ -125,13 +130,7 @@ describe('requests per second', () => {
   })
 })
 
-test('an older load balancer reports fewer fields', () => {
-  const { reads: _, ...older } = status()
-  const given = observation({ status: older as ReturnType<typeof status> })
-  expect(overviewOf(given).reads).toBe(null)
-})
-
-test('an older server reports fewer fields', () => {
+test('statistics that a server omits are null', () => {
   const samples = new Map([['00000001', sample(1, { curr_items: 5, bytes: 320 })]])
   expect(shown(1, observation({ samples }))).toMatchObject({
     items: 5,
@@ -158,13 +157,19 @@ describe('problems', () => {
 
   test('a healthy cluster has none', () => {
     expect(kinds()).toEqual([])
-    expect(kinds(one({ voter: false, note: 'learner, 12,345 entries behind' }))).toEqual([])
-    expect(kinds(one({ voter: true, note: 'learner, stands by' }))).toEqual([])
-    expect(kinds(one({ alive: false, note: 'no member' }))).toEqual([])
+    expect(
+      kinds(
+        one({ voter: false, ...withCondition('catchingUp', 'learner, 12,345 entries behind') }),
+      ),
+    ).toEqual([])
+    expect(kinds(one({ voter: true, ...withCondition('standby', 'learner, stands by') }))).toEqual(
+      [],
+    )
+    expect(kinds(one({ alive: false, ...withCondition('notMember', 'no member') }))).toEqual([])
   })
 
   test('a server with data of another cluster is a problem if this cluster has a leader', () => {
-    const stranger = { cluster: 'c2', note: 'no member' }
+    const stranger = { cluster: 'c2', ...withCondition('notMember', 'no member') }
     expect(overviewOf(one(stranger)).problems).toMatchObject([
       {
         kind: 'condition',
@@ -177,7 +182,7 @@ describe('problems', () => {
 
   test('a duplicate server is a problem', () => {
     const note = 'runs twice: also at 10.0.0.7:8002, /data, on a copy of its data'
-    expect(overviewOf(one({ note })).problems).toMatchObject([
+    expect(overviewOf(one(withCondition('duplicateServer', note))).problems).toMatchObject([
       {
         kind: 'condition',
         text: 'server 00000002, 10.0.0.1:7002, has a duplicate process at 10.0.0.7:8002, /data, on a copy of its data',
@@ -187,7 +192,7 @@ describe('problems', () => {
 
   test('the most severe comes first', () => {
     const members = [
-      member(1, { note: 'slow disk: writes late for 2.0 s' }),
+      member(1, withCondition('diskSlow', 'slow disk: writes late for 2.0 s')),
       member(2, { alive: false, lastHeardMsAgo: 12_345 }),
       member(3),
     ]
@@ -196,7 +201,9 @@ describe('problems', () => {
       balancers: [
         { host: 'lb', port: 5002, failure: "load balancer lb:5002 can't be reached", status: null },
       ],
-      samples: new Map([['00000003', sample(1, { disk_free: 500, disk_kept_free: 300 })]]),
+      samples: new Map([
+        ['00000003', sample(1, { disk_free: 500, disk_kept_free: 300, disk_warning_free: 600 })],
+      ]),
       silences: new Map([['00000001', LOGIN]]),
     })
     expect(overviewOf(given).problems).toMatchObject([
@@ -226,9 +233,17 @@ describe('problems', () => {
   })
 
   test('a slow learner, and a member that has never reported', () => {
-    expect(kinds(one({ voter: false, note: 'learner, stands by; slow disk' }))).toEqual([
-      ['condition', '00000002'],
-    ])
+    expect(
+      kinds(
+        one({
+          voter: false,
+          ...noted([
+            { code: 'standby', text: 'learner, stands by' },
+            { code: 'diskSlow', text: 'slow disk' },
+          ]),
+        }),
+      ),
+    ).toEqual([['condition', '00000002']])
     const unheard = overviewOf(one({ alive: false, lastHeardMsAgo: null }))
     expect(unheard.problems[0]?.text).toMatch(/does not answer: last heard never$/)
   })
@@ -247,9 +262,13 @@ describe('problems', () => {
   })
 
   test('a nearly full disk is reported once', () => {
-    const samples = new Map([['00000002', sample(1, { disk_free: 1, disk_kept_free: 300 })]])
+    const samples = new Map([
+      ['00000002', sample(1, { disk_free: 1, disk_kept_free: 300, disk_warning_free: 600 })],
+    ])
     const note = 'out of disk space: 0 KiB free, 0 KiB kept'
-    expect(kinds({ ...one({ note }), samples })).toEqual([['condition', '00000002']])
+    expect(kinds({ ...one(withCondition('diskFull', note)), samples })).toEqual([
+      ['condition', '00000002'],
+    ])
     expect(kinds({ ...one({}), samples })).toEqual([['disk', '00000002']])
   })
 
@@ -376,15 +395,14 @@ describe('a server that differs from the others', () => {
     ])
   })
 
-  test('has another version, or reports none', () => {
-    const samples = samplesOf({ store_version: '0.2.0' }, {}, { store_version: '0.2.0' })
-    const given = observation({ samples })
+  test('has another version', () => {
+    const [older, newer] = [{ store_version: '0.9.0' }, { store_version: '0.10.0' }]
+    const given = observation({ samples: samplesOf(newer, older, newer) })
     expect(text(given)).toEqual([
-      'versions differ: 00000001, 00000003 version 0.2.0; 00000002 an older version',
+      'versions differ: 00000001, 00000003 version 0.10.0; 00000002 version 0.9.0',
     ])
     expect(overviewOf(given).problems).toEqual([]) // or a script would wait in an upgrade
-    expect(shown(1, given)).toMatchObject({ version: '0.2.0', uptimeS: 60 })
-    expect(shown(2, given)).toMatchObject({ version: null, uptimeS: 60 })
+    expect(shown(1, given)).toMatchObject({ version: '0.10.0', uptimeS: 60 })
   })
 
   test('registers elsewhere: it serves, but one load balancer considers it dead', () => {
@@ -422,12 +440,14 @@ describe('the next server may be stopped', () => {
 
   test('if all voters are close to the leader', () => {
     expect(why()).toBe(null)
-    const disk = new Map([['00000001', sample(1, { disk_free: 5, disk_kept_free: 3 })]])
+    const disk = new Map([
+      ['00000001', sample(1, { disk_free: 5, disk_kept_free: 3, disk_warning_free: 6 })],
+    ])
     expect(why({ samples: disk })).toBe(null)
   })
 
   test('not if a voter is missing, alone or far behind', () => {
-    const dead = member(2, { alive: false, note: 'silent 4 s' })
+    const dead = member(2, { alive: false, ...withCondition('cutOff', 'silent 4 s') })
     expect(why({}, [member(1), dead, member(3)])).toMatch(
       /00000002, .* does not answer: silent 4 s/,
     )
@@ -449,12 +469,17 @@ describe('the next server may be stopped', () => {
     expect(why({ told: told(), silences })).toMatch(/00000003, .* can't be reached/)
     const starting = status({ leader: null, whyNoLeader: 'it reads its data', members: [] })
     expect(why({ told: told(starting) })).toMatch(/00000003, .* not follow .*: it reads its data/)
-    const damaged = status({ members: [member(3, { note: 'log damaged: gets entries' })] })
+    const damaged = status({
+      members: [member(3, withCondition('logCorrupt', 'log damaged: gets entries'))],
+    })
     expect(why({ told: told(damaged) })).toMatch(/00000003, .* has a corrupt log: gets entries$/)
   })
 
   test('not while a third voter is joining; in a permanent pair, both are needed anyway', () => {
-    const coming = member(3, { voter: false, note: 'learner, 8 entries behind' })
+    const coming = member(3, {
+      voter: false,
+      ...withCondition('catchingUp', 'learner, 8 entries behind'),
+    })
     expect(why({}, [member(1), member(2), coming])).toMatch(/00000003 is about to become/)
     expect(why({}, [member(1), member(2)])).toBe(null)
   })

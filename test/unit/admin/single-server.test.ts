@@ -13,10 +13,8 @@ import { member, observation, sample, status } from '../../support/bin/sightings
 
 const ID = '00000001'
 const CLUSTER_WORDS = /\b(term|quorum|majority|voter|shard|lead)|The cluster/i
-/** Those that version 0.4 reports too. */
 const STATS = {
-  store_version: '0.4.0',
-  load_balancers: '-',
+  store_version: '0.9.0',
   uptime: 300,
   curr_items: 900,
   bytes: 30 * MIB,
@@ -89,7 +87,7 @@ last backup  10 min ago
 hit rate     99.9 % of 10,000 reads so far
 evictions    7 so far, including 1 kept item
 
-version      0.4.0 on Node.js 24.1.0, up 5 min
+version      0.9.0 on Node.js 24.1.0, up 5 min
 machines     one, so there is no failover
              to add two more, run this on its machine, as its user
                raftcached invite --cluster cluster.token
@@ -145,7 +143,10 @@ test.each([
       { volatile_cache: 'on', unprotected_keys: 'PHP/session/memc.sess.key.' },
     ),
   ],
-  [/^loses everything/, seen({}, {}, { conditions: [{ code: 'filesLost', text: 'gone' }] })],
+  [
+    /^loses everything/,
+    seen({}, {}, { isStandalone: true, conditions: [{ code: 'filesLost', text: 'gone' }] }),
+  ],
 ])('a restart %s', (expected, from) => {
   expect(linesOf('Restart', from).join()).toMatch(expected)
 })
@@ -173,12 +174,6 @@ test('a user with a prefix is shown the prefixes that apply to it', () => {
   expect(JSON.stringify(overviewOf(from))).not.toContain('blog')
 })
 
-test('a server of version 0.4 shows its volatile cache, and needs an upgrade to invite', () => {
-  const screen = screenOf(seen({ volatile_cache: 'on' }, {}, { backup: { ageMs: 1 } }))
-  expect(screen).toMatch(/loses the cache.*0\.4\.0, up 5 min.*upgrade this server/s)
-  expect(screen).not.toMatch(/null|undefined|sudo/)
-})
-
 test('what the server has not reported is not claimed', () => {
   const from = { ...seen(), settings: undefined }
   expect(linesOf('Restart', from)).toEqual([])
@@ -188,7 +183,7 @@ test('what the server has not reported is not claimed', () => {
 test.each([
   ['The server is healthy', {}],
   ['Memory is full', { bytes: 64 * MIB, unevictable_bytes: 64 * MIB }],
-  ['The disk is full', { disk_free: MIB - 1, disk_kept_free: MIB }],
+  ['The disk is full', { disk_free: MIB - 1, disk_kept_free: MIB, disk_warning_free: 2 * MIB }],
 ])('"%s" needs no word about clusters', (sentence, stats) => {
   const from = seen({}, stats)
   expect(verdictOf(from).sentence).toContain(sentence)

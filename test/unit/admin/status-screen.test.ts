@@ -12,6 +12,7 @@ import {
   reportedBy,
   sample,
   status,
+  withCondition,
 } from '../../support/bin/sightings.ts'
 
 const screen = (differs: Partial<Observation> = {}) => drawScreen(overviewOf(observation(differs)))
@@ -24,6 +25,7 @@ const figures = {
   limit_maxbytes: 2 ** 31,
   disk_free: 80 * 2 ** 30,
   disk_kept_free: 2 ** 28,
+  disk_warning_free: 2 ** 29,
   log_bytes: 3_000_000,
   keystore_bytes: 50_000_000,
 }
@@ -98,9 +100,22 @@ test('--verbose names the members that have backed off', () => {
 test('one server dead, one catching up, one removed; no metrics', () => {
   const members = [
     member(1),
-    member(2, { alive: false, lastHeardMsAgo: 12_000, note: 'silent 12 s, dead after 30 s' }),
-    member(3, { voter: false, lastIndex: 400, note: 'learner, 600 entries behind' }),
-    member(4, { alive: false, voter: false, lastHeardMsAgo: 6e5, note: 'no member' }),
+    member(2, {
+      alive: false,
+      lastHeardMsAgo: 12_000,
+      ...withCondition('cutOff', 'silent 12 s, dead after 30 s'),
+    }),
+    member(3, {
+      voter: false,
+      lastIndex: 400,
+      ...withCondition('catchingUp', 'learner, 600 entries behind'),
+    }),
+    member(4, {
+      alive: false,
+      voter: false,
+      lastHeardMsAgo: 6e5,
+      ...withCondition('notMember', 'no member'),
+    }),
   ]
   const seen = { status: status({ members, membership: '00000002 does not answer' }) }
   expect(screen(seen)).toMatchInlineSnapshot(`
@@ -141,21 +156,25 @@ test('the leader of an earlier term is not shown as a second leader', () => {
 })
 
 test('versions and uptimes are shown, and differences between servers follow the problems', () => {
-  const told = { ...figures, store_version: '0.2.0', uptime: 59 }
-  const older = { ...figures, limit_maxbytes: 2 ** 28, uptime: 400_000 }
+  const told = { ...figures, store_version: '0.10.0', uptime: 59 }
+  const older = { ...figures, store_version: '0.9.0', limit_maxbytes: 2 ** 28, uptime: 400_000 }
   const mixed = new Map(ids.map((id, at) => [id, sample(1, at === 1 ? older : told)]))
   const drawn = verbose({ samples: mixed })
   expect(drawn.split('\n\n')[1]).toBe(`\
 - server 00000002, 10.0.0.1:7002, has a lower --memory-limit, 256M instead of
   2.0G: while it is the leader, that limit applies to the cluster
-- versions differ: 00000001, 00000003 version 0.2.0; 00000002 an older version`)
-  expect(drawn).toContain('\nversion 0.2.0: 00000001 up 59 s, 00000003 up 59 s\n')
-  expect(drawn).toContain('\nan older version: 00000002 up 4 days\n')
+- versions differ: 00000001, 00000003 version 0.10.0; 00000002 version 0.9.0`)
+  expect(drawn).toContain('\nversion 0.10.0: 00000001 up 59 s, 00000003 up 59 s\n')
+  expect(drawn).toContain('\nversion 0.9.0: 00000002 up 4 days\n')
 })
 
 test('untrusted text cannot add lines or control the terminal', () => {
   const forged = 'well\n! all is lost\x1b[2J'
-  const members = [member(1, { note: forged }), member(2, { role: forged as never }), member(3)]
+  const members = [
+    member(1, withCondition('unknownCondition', forged)),
+    member(2, { role: forged as never }),
+    member(3),
+  ]
   const version = sample(1, { store_version: forged, uptime: 1 })
   const told = {
     status: status({ members, membership: forged }),

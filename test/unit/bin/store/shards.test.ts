@@ -11,7 +11,7 @@ import type {
   MemberStatus,
   ShardStatus,
 } from '../../../../src/protocol/cluster/status.ts'
-import { member, observation, status } from '../../../support/bin/sightings.ts'
+import { member, observation, status, withCondition } from '../../../support/bin/sightings.ts'
 
 const VERBOSE = { ...PLAIN, isVerbose: true }
 const idOf = (at: number) => `0000000${at}`
@@ -141,7 +141,9 @@ describe('a server may be stopped', () => {
   test('once every shard has all its voters', () => {
     const whole = divided()
     expect(whyNoneMayStop(seen(whole, { told: told(whole) }))).toBe(null)
-    const coming = divided(ours({ 6: { voter: false, note: 'learner, 8 entries behind' } }))
+    const coming = divided(
+      ours({ 6: { voter: false, ...withCondition('catchingUp', 'learner, 8 entries behind') } }),
+    )
     expect(whyNoneMayStop(seen(coming, { told: told(coming) }))).toBe(
       'shard 1: server 00000006 is about to become the third voter',
     )

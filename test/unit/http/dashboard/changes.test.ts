@@ -17,7 +17,11 @@ async function startLeader(isFull: boolean): Promise<number> {
     socket.on('error', () => {}).setEncoding('latin1')
     if (isFull) return void socket.resume().end('ERROR Too many open connections\r\n')
     socket.on('data', (text: string) => {
-      const told = status({ members: [member(1, { cip: host, cport })], moving: 'half is left' })
+      const told = status({
+        server: '00000001',
+        members: [member(1, { cip: host, cport })],
+        moving: 'half is left',
+      })
       if (text.includes('version')) socket.write('VERSION 1\r\n')
       if (text.includes('stats')) socket.write('STAT pid 1\r\nEND\r\n')
       if (text.includes('status')) socket.write(`${JSON.stringify(told)}\r\nend\r\n`)

@@ -1,5 +1,6 @@
 /** The history that servers keep for the web page, its bounds, and how it is merged. */
 import { expect, test } from 'vitest'
+import { CacheWindow } from '../../../../src/http/dashboard/cache.ts'
 import { policyFor } from '../../../../src/http/dashboard/files.ts'
 import { mergeLeaderHistories } from '../../../../src/http/dashboard/leader-history.ts'
 import { Origins } from '../../../../src/http/dashboard/origins.ts'
@@ -23,6 +24,7 @@ const NOTHING: Recent = {
   refusals: [],
   syncUs: null,
   events: [],
+  cache: new CacheWindow().counts,
   silentBalancers: [],
   plan: null,
 }
@@ -106,7 +108,7 @@ test('the security policy lists only sources that are valid in a policy', () => 
   expect(policyFor(['db:1', '[::1]:2', 'a_b:3'])).toContain("connect-src 'self' db:1 *:2 *:3;")
 })
 
-test('a record is passed through unchanged, and an older server has none', () => {
+test('a record is passed through unchanged, and any other reply has none', () => {
   const recent: Recent = {
     ...NOTHING,
     events: [{ number: 1, atMs: 5, level: 'warn', text: 'é\r\nEND\r\n☃' }],

@@ -15,6 +15,7 @@ import {
   reportedBy,
   sample,
   status,
+  withCondition,
 } from '../../../support/bin/sightings.ts'
 
 const id = (at: number) => `0000000${at}`
@@ -81,7 +82,7 @@ test.each([
   ],
   [
     `warn: Server 00000003 has a slow disk; ${GO_ON} ${UNFIT}`,
-    third({ note: 'slow disk: writes late for 2.0 s' }),
+    third(withCondition('diskSlow', 'slow disk: writes late for 2.0 s')),
   ],
   [`warn: Server 00000003 is far behind; ${GO_ON} ${UNFIT}`, third({ lastIndex: 0 })],
   [
@@ -96,10 +97,13 @@ test.each([
     'warn: Not every server accepts new connections; open connections are still served.',
     seen({}, { silences: new Map([[id(2), { code: 'connectionsFull', text: 'too many' }]]) }),
   ],
-  ['warn: Server 00000002 is low on disk space', telling({ disk_free: 15, disk_kept_free: 10 }, 2)],
+  [
+    'warn: Server 00000002 is low on disk space',
+    telling({ disk_free: 15, disk_kept_free: 10, disk_warning_free: 20 }, 2),
+  ],
   [
     'down: Too few servers have disk space: reads continue, writes are refused.',
-    telling({ disk_free: 5, disk_kept_free: 10 }, 2, 3),
+    telling({ disk_free: 5, disk_kept_free: 10, disk_warning_free: 20 }, 2, 3),
   ],
   [
     'down: Only 1 of 3 servers of shard 1 answers: reads and writes of its keys fail. Too many',
@@ -126,14 +130,14 @@ test('the verdict is never healthy if raftcached status has a problem or metrics
 })
 
 test('a migration is not a problem unless it is stuck', () => {
-  const toneOf = (moving: string) =>
-    verdictOf(seen({}, { told: reportedBy(1, status({ moving })) })).tone
-  const texts = [
-    '5.0 % of all keys are left to move',
-    'shard 1 has declined the last piece',
-    'shard 1 was recovered, and waits',
-  ]
-  expect(texts.map(toneOf)).toEqual(['well', 'warn', 'down'])
+  const moving = '5.0 % of all keys are left to move'
+  const toneWith = (...codes: ConditionCode[]) => {
+    const conditions = codes.map((code) => ({ code, text: code, shard: 1 }))
+    return verdictOf(seen({}, { told: reportedBy(1, status({ moving, conditions })) })).tone
+  }
+  expect(toneWith()).toBe('well')
+  expect(toneWith('migrationDeclined')).toBe('warn')
+  expect(toneWith('shardRecovering')).toBe('down')
 })
 
 test('a bootstrapping shard has no keys that could fail', () => {
@@ -186,8 +190,8 @@ test('other changes that have no effect', () => {
   )
 })
 
-const FULL = { note: 'out of disk space: 1 KiB free, 256 MiB kept' }
-const NO_DISK = { disk_free: 0, disk_kept_free: 10 }
+const FULL = withCondition('diskFull', 'out of disk space: 1 KiB free, 256 MiB kept')
+const NO_DISK = { disk_free: 0, disk_kept_free: 10, disk_warning_free: 20 }
 
 test('reads refused by one full follower do not mean that writes have stopped', () => {
   expect(verdictOf(reporting('diskRefusals', third(FULL)))).toMatchObject({

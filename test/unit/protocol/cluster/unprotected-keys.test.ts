@@ -33,16 +33,6 @@ function adviceOf(items: ItemStore, userPrefix = '') {
   return keepAdviceFor(readUnprotected(stats.set('kept_evictions', '0')))
 }
 
-test('gives no command for version 0.4, where a change empties the volatile cache', () => {
-  const stats = new Map(
-    statsOfUnprotected(unprotectedIn({ stores: [storeWith({}, [DJANGO + ID])] })),
-  )
-  expect(keepAdviceFor(readUnprotected(stats.set('volatile_cache', 'on')))).toEqual({
-    text: expect.stringContaining('empties the volatile cache'),
-    commands: [],
-  })
-})
-
 test('names the software and the prefixes to add, but no ID', () => {
   const items = storeWith({ keep: ['queue:'] }, [DJANGO + ID, 'rlflx:10.0.0.7', 'page:1'])
   expect(adviceOf(items)).toEqual({

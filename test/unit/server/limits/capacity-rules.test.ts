@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { memberConditions } from '../../../../src/admin/legacy-status.ts'
-import { forDisplay, noted } from '../../../../src/protocol/cluster/conditions.ts'
+import { noted } from '../../../../src/protocol/cluster/conditions.ts'
 import { ItemStore, itemBytes } from '../../../../src/server/keystore/item-store.ts'
 import {
   acceptsEntries,
@@ -216,10 +215,7 @@ describe('the conditions that a server reports', () => {
       'out of disk space: 4096 KiB free, 256 MiB kept; slow disk: writes late for 2.0 s',
     ],
   ])('%j', (condition, text) => {
-    const { note, conditions = [] } = noted(diskFaults(condition))
-    expect(note).toBe(text)
-    // An old load balancer passes only the note on.
-    expect(memberConditions({ note })).toEqual(conditions.map(forDisplay))
+    expect(noted(diskFaults(condition)).note).toBe(text)
     expect(isHealthy(condition)).toBe(text === null)
   })
 })

@@ -1,8 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { memberConditions } from '../../../../src/admin/legacy-status.ts'
 import { DEFAULT_RULES } from '../../../../src/options/defaults.ts'
 import type { Registration } from '../../../../src/protocol/cluster/balancer.ts'
-import { forDisplay } from '../../../../src/protocol/cluster/conditions.ts'
 import type { ServerAddress } from '../../../../src/protocol/cluster/status.ts'
 import { OLDEST_PEER_PROTOCOL, PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import {
@@ -470,10 +468,6 @@ test.each(ROWS)('$title', (row) => {
   expect(decision.why).toBe(row.why)
   const texts = [...decision.notes].map(([id, { text }]) => [id, text])
   if (row.notes) expect(Object.fromEntries(texts)).toEqual(row.notes)
-  // An old load balancer passes only the text on.
-  for (const condition of decision.notes.values()) {
-    expect(memberConditions({ note: condition.text })).toEqual([forDisplay(condition)])
-  }
   if (decision.change) expect(isSingleChange(config, decision.change)).toBe(true)
 })
 

@@ -155,7 +155,7 @@ test('a second backup leaves the files of a running one alone', async () => {
   expect(await names()).toEqual([`${OLDEST}.tmp`])
 })
 
-test('a server that is too old to record a backup is asked once, and is no failure', async () => {
+test('a leader that refuses to record a backup is asked once, and is no failure', async () => {
   const { fake, cluster, server } = await play({})
   await fake.run(recordBackup(cluster, fake.nowMs, { everyMs: 0, failure: '' }))
   expect(server.calls).toEqual(['record-backup', 'get-servers'])

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { ClusterEvents } from '../../../../../bin/store/up/events.ts'
 import type { ClusterStatus } from '../../../../../src/protocol/cluster/status.ts'
+import { withCondition } from '../../../../support/bin/sightings.ts'
 
 /** Three servers, of which the second leads. */
 class Story {
@@ -94,7 +95,7 @@ test('warnings and errors are shown briefly and once; the rest is only logged', 
 
 test('a removed server is not reported missing', () => {
   const story = new Story()
-  const members = [{ id: '1', cport: 1, alive: false, note: 'no member' }]
+  const members = [{ id: '1', cport: 1, alive: false, ...withCondition('notMember', 'no member') }]
   for (let count = 0; count < 9; count++) {
     story.news.handleStatus({ members } as unknown as ClusterStatus, false)
   }

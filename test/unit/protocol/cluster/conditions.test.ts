@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
-import { memberConditions } from '../../../src/admin/legacy-status.ts'
-import { noted } from '../../../src/protocol/cluster/conditions.ts'
+import { describeConditions, noted } from '../../../../src/protocol/cluster/conditions.ts'
 
 test.each([
   ['diskCorrupt', 'disk rots: 2 regions', 'has disk corruption: 2 regions'],
@@ -10,9 +9,7 @@ test.each([
 ] as const)(
   '%s keeps its text on the wire, and is shown in standard terms',
   (code, text, shown) => {
-    const sent = noted([{ code, text }])
-    expect(sent.note).toBe(text)
-    expect(memberConditions(sent)).toEqual([{ code, text: shown }])
-    expect(memberConditions({ note: text })).toEqual([{ code, text: shown }])
+    expect(noted([{ code, text }]).note).toBe(text)
+    expect(describeConditions([{ code, text }])).toBe(shown)
   },
 )
