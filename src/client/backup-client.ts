@@ -26,7 +26,6 @@ const PROBE_INTERVAL_MS = 2_000
 const LINE_BYTES_MAX = 1_024
 const END = Buffer.from('\r\nEND\r\n')
 
-/** Older servers ignore the second word, and send all items. */
 const REQUESTS = {
   backup: 'backup\r\n',
   /** The same items, under another name in the server's audit trail. */
@@ -104,13 +103,7 @@ export function fetchBackup(
       const error = errorReplyOf(line)
       if (error?.kind === 'denied') return end(() => reject(deniedBy(where, line)))
       const length = /^BACKUP (\d+)$/.exec(line)?.[1]
-      if (length === undefined) {
-        return fail(
-          error?.kind === 'unknownCommand'
-            ? 'it does not support backups'
-            : (error?.message ?? line),
-        )
-      }
+      if (length === undefined) return fail(error?.message ?? line)
       cancelAll(preparation)
       left = Number(length)
       sink.begin(left)

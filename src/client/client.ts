@@ -343,7 +343,7 @@ class ShardsClient implements Client, Inspector {
   }
 
   async ttl(key: string, options?: CallOptions): Promise<number | null> {
-    const leftS = await this.#call<number | null>('ttl', options, () => timeLeftRequest('ttl', key))
+    const leftS = await this.#call<number | null>('ttl', options, () => timeLeftRequest(key))
     return leftS === 0 ? Number.POSITIVE_INFINITY : leftS
   }
 
@@ -387,17 +387,15 @@ class ShardsClient implements Client, Inspector {
       gets: (leftMs) => this.#shards.call(getRequest('gets', key, false), leftMs, signal),
       add: (value, leftMs) =>
         this.#shards.call(storeRequest('add', key, value, options, this.#wallMs), leftMs, signal),
-      cas: (value, item, expiresInS, leftMs) => {
+      cas: (value, item, leftMs) => {
         const { casUnique } = item
-        const expiry = expiresInS === null ? {} : { expiresInS }
-        const write = { ...options, ...expiry, flags: options.flags ?? item.flags }
+        const write = { ...options, flags: options.flags ?? item.flags }
         const isKeeping = write.expiresInS === undefined && write.expiresAt === undefined
         const request = isKeeping
           ? casKeepingRequest(key, value, write, casUnique)
           : storeRequest('cas', key, value, write, this.#wallMs, casUnique)
         return this.#shards.call(request, leftMs, signal)
       },
-      timeLeftS: (leftMs) => this.#shards.call(timeLeftRequest('gets', key), leftMs, signal),
       deleteIf: (casUnique, leftMs) =>
         this.#shards.call(deleteIfRequest(key, casUnique), leftMs, signal),
     })

@@ -6,9 +6,8 @@ export const INSPECT = Symbol('inspect')
 
 export interface ItemState {
   readonly casUnique: bigint
-  readonly hasExpiry: boolean
-  /** Whether the item was stored as a lock; null if the server is too old to report that. */
-  readonly isLock: boolean | null
+  /** Whether the item was stored as a lock. */
+  readonly isLock: boolean
 }
 
 /** Every client that `connect` returns implements this. */
@@ -19,14 +18,9 @@ export interface Inspector {
 
 const readState: ReplyReader = (line) => {
   if (line === 'EN') return null
-  const [, seconds, casUnique] = /^ME [^ ]+ exp=(-1|\d+) [^ ]+ cas=(\d{1,20}) /.exec(line) ?? []
+  const [, casUnique, lock] = /^ME [^ ]+ .* cas=(\d{1,20}) .* lock=(yes|no)$/.exec(line) ?? []
   if (casUnique === undefined) return UNEXPECTED
-  const lock = / lock=(yes|no)$/.exec(line)?.[1]
-  return {
-    casUnique: BigInt(casUnique),
-    hasExpiry: seconds !== '-1',
-    isLock: lock === undefined ? null : lock === 'yes',
-  } satisfies ItemState
+  return { casUnique: BigInt(casUnique), isLock: lock === 'yes' } satisfies ItemState
 }
 
 export function inspectRequest(key: string): LibraryRequest {

@@ -28,8 +28,6 @@ const RETRY_MS = 100
 const WATCH_DELAY_MS = 100
 const HOLDER_BYTES = 12
 
-type LockReply = bigint | null | 'tooOld'
-
 interface LeaseContext extends QueueContext {
   /** Whether the client has released its locks for good. A later request would reconnect it. */
   isClosed: boolean
@@ -128,11 +126,7 @@ export class Locker {
     const holder = io.random.hex(HOLDER_BYTES)
     const sentMs = io.clock.monotonicMs()
     // The write is never aborted: it could then create a lock that nobody holds.
-    const token = await call<LockReply>(lockRequest(name, holder, expiresInS, null))
-    if (token === 'tooOld') {
-      const why = 'some servers are too old to support locks: finish the upgrade'
-      throw new StoreError('notStored', `lock ${shownKey(name)}: ${why}`)
-    }
+    const token = await call<bigint | null>(lockRequest(name, holder, expiresInS, null))
     if (token === null) return null
     const lease = new Lease(this.#context, { name, holder, expiresInS, token, sentMs })
     if (isCancelled() || lease.signal.aborted) {
@@ -217,7 +211,7 @@ class Lease implements Lock {
       const sentMs = io.clock.monotonicMs()
       if (sentMs >= this.#deadlineMs) return // the timer is due
       const request = lockRequest(name, holder, expiresInS, token)
-      const renewed = await call<LockReply>(request).catch(() => undefined)
+      const renewed = await call<bigint | null>(request).catch(() => undefined)
       if (this.signal.aborted) return
       if (renewed === null) return this.#end('it has expired, or was deleted')
       if (renewed === token) return this.#extend(sentMs)

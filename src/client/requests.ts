@@ -11,7 +11,6 @@
 import { ITEM_SIZE_BOUNDS, KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { ALL } from '../protocol/commands/flush-lines.ts'
 import { REFUSED_FLAG } from '../protocol/commands/refused-sets.ts'
-import { errorReplyOf, isTooOld } from '../protocol/memcached/error-replies.ts'
 import { parseStats } from '../protocol/memcached/stat-lines.ts'
 import { UINT64_MAX, UNSIGNED_MINUS_ONE } from '../protocol/numbers.ts'
 import type { CountOptions, Item, Value, WriteOptions } from './api.ts'
@@ -52,7 +51,7 @@ export type LibraryStoreVerb = 'set' | 'add' | 'replace' | 'append' | 'prepend' 
 
 /** Values up to this length are copied into the text. */
 const TEXT_BYTES_MAX = 2 * 1024
-/** The limit for all keys of one `get`; released servers accept a line of 1 MiB. */
+/** The limit for all keys of one `get`; servers accept a line of 1 MiB. */
 const KEYS_BYTES_MAX = 512 * 1024
 /** The longest relative time; memcached treats a larger number as Unix time. */
 const RELATIVE_S_MAX = 30 * 24 * 3_600
@@ -85,14 +84,6 @@ const readFlushed = words({ OK: undefined })
 const readDeletedIf = words({ HD: 'deleted', EX: 'exists', NF: 'notFound' })
 const readKept = words({ HD: 'stored', EX: 'exists', NF: 'notFound' })
 
-function saysTooOld(line: string): boolean {
-  const reply = errorReplyOf(line)
-  return reply !== null && isTooOld(reply)
-}
-
-const readKeptOrNot: ReplyReader = (line, items, statistics) =>
-  saysTooOld(line) ? 'tooOld' : readKept(line, items, statistics)
-
 /** Reads the seconds until an item expires from the line `ME <key> exp=<seconds, or -1> …`. */
 const readTimeLeft: ReplyReader = (line) => {
   if (line === 'EN') return null
@@ -103,7 +94,6 @@ const readTimeLeft: ReplyReader = (line) => {
 
 /** Reads the token of a lock that was acquired or renewed; null if another client has the key. */
 const readToken: ReplyReader = (line) => {
-  if (saysTooOld(line)) return 'tooOld'
   const [, code, token = ''] = /^(HD|NS|EX|NF) c(\d{1,20})$/.exec(line) ?? []
   if (code === undefined) return UNEXPECTED
   return code === 'HD' ? BigInt(token) : null
@@ -169,7 +159,7 @@ export function removeOldValueRequest(key: string): LibraryRequest {
   return write('set', key, `md ${keyText('set', key)} C0 ${REFUSED_FLAG}\r\n`, readDeletedIf)
 }
 
-/** Like `cas`, but keeps the expiry. The result is `tooOld` if the cluster lacks support for it. */
+/** Like `cas`, but keeps the expiry. */
 export function casKeepingRequest(
   key: string,
   value: Value,
@@ -179,12 +169,12 @@ export function casKeepingRequest(
   const flags = flagsOf('cas', key, options)
   const bytes = byteLength('cas', key, value)
   const line = `ms ${keyText('cas', key)} ${bytes} C${casUnique} F${flags} K\r\n`
-  return writeValue('cas', key, line, value, bytes, readKeptOrNot)
+  return writeValue('cas', key, line, value, bytes, readKept)
 }
 
 /** Reads an item's TTL in seconds, rounded up: 0 if it never expires, null if it is missing. */
-export function timeLeftRequest(verb: string, key: string): LibraryRequest {
-  return read(verb, key, `me ${keyText(verb, key)}\r\n`, readTimeLeft, false)
+export function timeLeftRequest(key: string): LibraryRequest {
+  return read('ttl', key, `me ${keyText('ttl', key)}\r\n`, readTimeLeft, false)
 }
 
 export function deleteRequest(key: string): LibraryRequest {
@@ -260,7 +250,7 @@ export function getAndTouchRequest(
 
 /**
  * Creates a lock, or renews it if its token is given. The result is the token; null if another
- * client has the key; `tooOld` if the cluster does not support locks.
+ * client has the key.
  */
 export function lockRequest(
   key: string,

@@ -5,9 +5,7 @@
  * colliding repeatedly. A write with an unknown outcome ends the loop, because another attempt
  * could apply the change twice.
  *
- * The servers preserve the item's expiry to the millisecond. Servers of earlier versions cannot, so
- * there the item gets its remaining seconds, rounded up. Each update may then extend the expiry by
- * a second or two, and an item that is updated more often than that never expires.
+ * The servers preserve the item's expiry to the millisecond.
  */
 import type { Io } from '../io/io.ts'
 import { type BackoffRange, retryDelayMs } from '../protocol/backoff.ts'
@@ -20,17 +18,9 @@ import { shownKey } from './requests.ts'
 export interface UpdateCalls {
   gets(timeoutMs: number): Promise<Item | null>
   add(value: Value, timeoutMs: number): Promise<boolean>
-  /**
-   * @param expiresInS null to keep the item's expiry.
-   * @returns `tooOld`, without any effect, if the cluster's version does not support that.
-   */
-  cas(value: Value, item: Item, expiresInS: number | null, timeoutMs: number): Promise<CasOutcome>
-  /** The seconds that the item has left: null if there is no item, 0 if it does not expire. */
-  timeLeftS(timeoutMs: number): Promise<number | null>
+  cas(value: Value, item: Item, timeoutMs: number): Promise<'stored' | 'exists' | 'notFound'>
   deleteIf(casUnique: bigint, timeoutMs: number): Promise<'deleted' | 'exists' | 'notFound'>
 }
-
-export type CasOutcome = 'stored' | 'exists' | 'notFound' | 'tooOld'
 
 const PAUSE: BackoffRange = { firstMs: 1, maxMs: 50 }
 
@@ -97,12 +87,12 @@ export class Updater {
       }
       if (value === undefined) return item?.value ?? null
       // Write the result of a slow `change` even if the deadline has passed.
-      const writeMs = () => Math.max(1, leftMs())
+      const writeMs = Math.max(1, leftMs())
       if (value === null) {
-        if (!item || (await calls.deleteIf(item.casUnique, writeMs())) !== 'exists') return null
+        if (!item || (await calls.deleteIf(item.casUnique, writeMs)) !== 'exists') return null
       } else if (item) {
-        if ((await writeBack(value, item, writeMs, calls)) === 'stored') return bufferOf(value)
-      } else if (await calls.add(value, writeMs())) return bufferOf(value)
+        if ((await calls.cas(value, item, writeMs)) === 'stored') return bufferOf(value)
+      } else if (await calls.add(value, writeMs)) return bufferOf(value)
     }
     throw conflict(UPDATE_ATTEMPTS_MAX)
   }
@@ -120,18 +110,6 @@ export class Updater {
       const forget = signal && onAbort(signal, end)
     })
   }
-}
-
-async function writeBack(
-  value: Value,
-  item: Item,
-  leftMs: () => number,
-  calls: UpdateCalls,
-): Promise<CasOutcome> {
-  const outcome = await calls.cas(value, item, null, leftMs())
-  if (outcome !== 'tooOld') return outcome
-  const expiresInS = await calls.timeLeftS(leftMs())
-  return expiresInS === null ? 'notFound' : calls.cas(value, item, expiresInS, leftMs())
 }
 
 function isPromise(value: unknown): value is PromiseLike<unknown> {

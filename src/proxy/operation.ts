@@ -45,11 +45,8 @@ export interface OperationOwner {
  */
 export type OperationState = 'waiting' | 'attempting' | 'settled'
 
-/**
- * A `loggedRead` is a `gat` or `mg` that is sent as a write, and an `unnumberedRead` one that the
- * servers are too old to number.
- */
-export type OperationKind = 'read' | 'write' | 'loggedRead' | 'unnumberedRead'
+/** A `loggedRead` is a `gat` or `mg` that is sent as a write. */
+export type OperationKind = 'read' | 'write' | 'loggedRead'
 
 export class Operation extends Slot implements Exchange, Retryable, Charge {
   /** The request, in the text protocol: `text` followed by `body`. */
@@ -77,9 +74,8 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
   route: SharedRoute | null = null
   /** The link of the attempt; null unless it is `attempting`. */
   link: ServerConnection | null = null
-  /** The attempt's `once` line, and whether that names a predecessor. */
+  /** The attempt's `once` line. */
   onceLine = ''
-  isChained = false
   /** Whether the next write is likely to name it, and to need its record for that. */
   isRecordNamed = false
   chargedBytes = 0

@@ -23,7 +23,6 @@ import {
   type ErrorReply,
   errorReplyOf,
   isProgress,
-  isTooOld,
   NOT_STORED,
   newShardIn,
   OUTCOME_UNKNOWN,
@@ -229,10 +228,6 @@ export class Pipeline implements OperationOwner {
     const link = shared.linkFor(isWrite, nowMs, this.advance)
     const before = lane.last?.state === 'attempting' ? lane.last : null
     if (!link || (before && !shared.spares.mayContinue(before.link, link))) return false
-    if (!isWrite && operation.mayChange && !link.isCurrent) {
-      operation.becomeWrite()
-      return this.#start(operation, nowMs)
-    }
     const window = windowOf(operation)
     const cost = this.#data.costOf(operation, before !== null, window.guessBytes)
     if (!window.admits(lane.share, cost)) return false
@@ -243,7 +238,6 @@ export class Pipeline implements OperationOwner {
     operation.state = 'attempting'
     operation.link = before?.link ?? (isWrite ? shared.spares.choose(link, nowMs) : link)
     operation.isRecordNamed = this.#needsRecords
-    operation.isChained = before !== null
     operation.isDropped = false
     operation.dataBytes = 0
     operation.link.send(operation)
@@ -277,7 +271,7 @@ export class Pipeline implements OperationOwner {
   }
 
   /**
-   * Gives a write a number, if the servers can deduplicate it.
+   * Gives a write a number, by which the servers deduplicate it.
    * @param before The write in flight that it must not overtake.
    * @returns false if it must wait.
    */
@@ -289,12 +283,9 @@ export class Pipeline implements OperationOwner {
   ): boolean {
     const shared = write.route as SharedRoute
     const { numbers } = shared.route
-    const { kind } = write
-    const canNumber = kind === 'write' ? link.hasSessions : kind === 'loggedRead' && link.isCurrent
-    if (!canNumber) return !write.number && !before
     if (!write.number && !shared.mayNumber(link, nowMs, this.advance)) return false
     if (before) {
-      if (!before.number || !link.isCurrent) return false
+      if (!before.number) return false
       const isSameSession = write.number
         ? write.number.session === before.number.session
         : numbers.continues(before.number)
@@ -376,16 +367,10 @@ export class Pipeline implements OperationOwner {
       return this.#backOff(operation, `${NOT_STORED}: its session has expired`, nowMs)
     }
     if (decision === 'fail') return this.#fail(operation, reply, nowMs)
-    if (kind !== 'outOfOrder' && !isTooOld(reply)) return this.#backOff(operation, line, nowMs)
+    if (kind !== 'outOfOrder') return this.#backOff(operation, line, nowMs)
     // The server refused only what the proxy had added to the request.
     operation.refusalMs = refusalMs
-    if (kind === 'outOfOrder') return this.#repeatLogged(operation, line)
-    if (operation.isChained) return this.#retry(operation, line, 0)
-    if (operation.kind !== 'loggedRead' || !number || isInDoubt(operation)) {
-      return this.#fail(operation, reply, nowMs)
-    }
-    operation.kind = 'unnumberedRead'
-    this.#retry(operation, line, 0)
+    this.#repeatLogged(operation, line)
   }
 
   onLost(operation: Operation, why: string): void {

@@ -6,14 +6,14 @@
  * inspected, so a lock that is acquired meanwhile survives too.
  */
 
-import type { CallOptions, Client, WriteOptions } from '../client/api.ts'
+import type { Client, WriteOptions } from '../client/api.ts'
 import { StoreError } from '../client/errors.ts'
 import { INSPECT, type Inspector } from '../client/inspect.ts'
 import { IS_LISTED } from '../client/list-keys.ts'
 import { isLibraryKey } from '../client/requests.ts'
 import type { TransferItem } from './item-line.ts'
 
-export type TransferClient = Pick<Client, 'add' | 'cas' | 'get' | 'replace' | 'set'> & Inspector
+export type TransferClient = Pick<Client, 'add' | 'cas' | 'replace' | 'set'> & Inspector
 
 /**
  * After this many lost races, the key is taken for a busy value such as a counter, and replaced.
@@ -21,28 +21,6 @@ export type TransferClient = Pick<Client, 'add' | 'cas' | 'get' | 'replace' | 's
  */
 const CONFLICTS_MAX = 10
 const ATTEMPTS_MAX = 100
-/** The value of a lock of the library or of `raftcached client lock`. */
-const HOLDER = /^[0-9a-f]{24}$/
-
-export interface Occupant {
-  readonly casUnique: bigint
-  readonly isLock: boolean
-}
-
-/** @returns null if the key has no item. */
-export async function occupantOf(
-  client: TransferClient,
-  key: string,
-  options: CallOptions,
-): Promise<Occupant | null> {
-  const state = await client[INSPECT](key, options)
-  if (!state) return null
-  const { casUnique, hasExpiry, isLock } = state
-  if (isLock !== null) return { casUnique, isLock }
-  // An older server does not report locks, so they are recognized by their form.
-  const value = hasExpiry ? await client.get(key, options) : null
-  return { casUnique, isLock: value !== null && HOLDER.test(value.toString('latin1')) }
-}
 
 /** @returns false if the key is a held lock, which is left alone. */
 export async function overwrite(
@@ -58,7 +36,7 @@ export async function overwrite(
   const { flags: _flags, expiresAt: _expiresAt, ...callOptions } = options
   for (let conflicts = 0; ; conflicts++) {
     if (await client.add(key, value, options)) return true
-    const occupant = await occupantOf(client, key, callOptions)
+    const occupant = await client[INSPECT](key, callOptions)
     if (occupant?.isLock) return false
     if (conflicts === ATTEMPTS_MAX) {
       throw new StoreError(

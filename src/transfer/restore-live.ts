@@ -7,6 +7,7 @@
 
 import type { WriteOptions } from '../client/api.ts'
 import { StoreError } from '../client/errors.ts'
+import { INSPECT } from '../client/inspect.ts'
 import { keyBytes, keyString } from '../client/key-strings.ts'
 import { isLibraryKey } from '../client/requests.ts'
 import type { Io } from '../io/io.ts'
@@ -16,7 +17,7 @@ import { printableKey } from '../protocol/printable.ts'
 import { withoutIds } from '../protocol/programs/hidden-ids.ts'
 import { type OnItem, readKeystore, wallTimeOf } from '../server/keystore/keystore-file.ts'
 import type { TransferItem } from './item-line.ts'
-import { occupantOf, overwrite, type TransferClient } from './overwrite.ts'
+import { overwrite, type TransferClient } from './overwrite.ts'
 import { Sender } from './sender.ts'
 import { isTransient } from './transient.ts'
 
@@ -133,7 +134,7 @@ async function restoreItem(
 ): Promise<'restored' | 'existing' | 'locked'> {
   const { key, value } = item
   if (isDryRun) {
-    const occupant = await occupantOf(client, key, {})
+    const occupant = await client[INSPECT](key)
     if (occupant && !overwrites) return 'existing'
     if (occupant?.isLock) return 'locked'
     onKey(occupant ? 'overwrite' : 'create', printableKey(keyBytes(key)))

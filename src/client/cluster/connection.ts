@@ -16,7 +16,6 @@ import {
   type Stream,
   TlsError,
 } from '../../io/io.ts'
-import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
 import {
   acceptProvisionalLine,
   type ProvisionalScope,
@@ -99,8 +98,6 @@ export interface ConnectionLoss {
 }
 
 export interface ConnectionOwner {
-  /** Whether to find out before the first request which features the server has. */
-  readonly probes: boolean
   /** Asked before queued requests are written. If it refuses, it calls `scheduleFlush` later. */
   mayWrite(connection: ServerConnection, nowMs: number): boolean
   onOpen(connection: ServerConnection): void
@@ -114,8 +111,6 @@ export interface ConnectionOwner {
 /** `reset`: the client closed a healthy connection, to drop the replies that were still to come. */
 export type ConnectionState = 'connecting' | 'open' | 'unreachable' | 'lost' | 'reset'
 
-/** Logs nothing. Old servers reply with an error to the first line, and all reply to the second. */
-const PROBE = 'once 0 0 0 after 1\r\nmn\r\n'
 /** Approximate size of one socket write. Requests that stay queued can still be withdrawn. */
 const WRITE_BYTES = 256 * 1024
 /** At most this many replies may be outstanding, including those that are no longer awaited. */
@@ -131,10 +126,6 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
   isStalled = false
   /** Whether its server was the leader, and has sent nothing since another was named. */
   isDeposed = false
-  /** According to the probe: whether the server knows `once`. */
-  hasSessions = true
-  /** Whether it also knows `after`, numbered reads and `PEEK_FLAG`. */
-  isCurrent = true
   /** The number of requests that were written. */
   requestCount = 0
   gate: ReplyGate | null = null
@@ -165,7 +156,7 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
     this.startedMs = io.clock.monotonicMs()
     this.#progressMs = this.startedMs
     this.#stream = io.network.connect(address, {
-      onOpen: () => (owner.probes ? void this.#stream.write(PROBE) : this.#open()),
+      onOpen: () => this.#open(),
       onData: (chunk) => this.#onChunk(chunk),
       onDrain: () => {
         this.#isWritable = true
@@ -379,7 +370,6 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
   }
 
   onReply(line: string): void {
-    if (this.state === 'connecting') return this.#onProbeReply(line)
     const exchange = this.#current(line)
     if (!exchange) return
     this.#sent[this.#head++] = null
@@ -397,12 +387,6 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
     const exchange = this.#sent[this.#head]
     if (exchange || this.isLost) return exchange ?? null
     throw new ProtocolError(`unsolicited reply ${JSON.stringify(received.slice(0, 100))}`)
-  }
-
-  #onProbeReply(line: string): void {
-    if (line === 'MN') return this.#open()
-    this.isCurrent = false
-    this.hasSessions = errorReplyOf(line)?.kind !== 'unknownCommand'
   }
 }
 

@@ -141,7 +141,7 @@ export class ReadGate implements ReplyGate, TermProbesOwner {
     if (line === this.#mode) return
     const terms = readConfirmationTerms(line)
     if (!terms && line !== SERVER_CONFIRMS) {
-      if (errorReplyOf(line)) return // such as that of an old server: the mode has not changed
+      if (errorReplyOf(line)) return // the mode has not changed
       throw new ProtocolError('a reply to confirm-reads is malformed')
     }
     this.#mode = line

@@ -41,7 +41,7 @@ export type RetryDecision =
 /** The failures of a read that another attempt would get too. */
 const FINAL_FOR_READS: readonly ErrorKind[] = ['replyTooLarge', 'unknownCommand']
 /** The refusals of a write that show nothing about its other attempts, and never will. */
-const FINAL_IN_DOUBT: readonly ErrorKind[] = ['tooLarge', 'invalid', 'unknownFlag', 'denied']
+const FINAL_IN_DOUBT: readonly ErrorKind[] = ['tooLarge', 'invalid', 'denied']
 
 export function isInDoubt(request: Retryable): boolean {
   return request.inDoubtCount > 0

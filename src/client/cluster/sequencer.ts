@@ -3,8 +3,7 @@
  * write with an unknown outcome is idempotent and can be resent.
  *
  * Numbers are scoped to a session, which belongs to one shard. It is requested before the first
- * write, and the cluster expires it after a minute without use. Servers of earlier versions have no
- * sessions; writes then carry no number.
+ * write, and the cluster expires it after a minute without use.
  */
 import type { Io } from '../../io/io.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
@@ -21,13 +20,11 @@ import type { Exchange, ServerConnection } from './connection.ts'
 const AHEAD_MAX = 10_000
 /** A session idle for this long may expire soon, so a new one is opened. */
 const IDLE_MS = 20_000
-/** Delay before requesting a session again: if sessions are unsupported, and after other errors. */
-const UNSUPPORTED_MS = 60_000
+/** Delay before requesting a session again after an error. */
 const REFUSED_MS = 1_000
 /** How long a request for a session keeps its connection from counting as idle. */
 const REQUEST_MS_MAX = 10_000
 
-const UNSUPPORTED: readonly ErrorKind[] = ['unknownCommand', 'olderLeader']
 /** The refusals of a session that end with a failover. */
 const TRANSIENT: readonly ErrorKind[] = ['notStored', 'unknown', 'unavailable']
 
@@ -53,7 +50,7 @@ export interface SequencerOptions {
    * Otherwise they are sent without one.
    */
   readonly insists: boolean
-  /** A server that supports sessions opened none, as after resharding. */
+  /** A server opened no session, as after resharding. */
   onRefused(why: string, nowMs: number): void
   /** A request for a session has been answered, so `prepare` may succeed. */
   onAnswered(connection: ServerConnection): void
@@ -119,10 +116,6 @@ export class WriteSequencer {
       return
     }
     const refusal = errorReplyOf(line)
-    if (refusal && UNSUPPORTED.includes(refusal.kind)) {
-      this.#unnumberedUntilMs = nowMs + UNSUPPORTED_MS
-      return
-    }
     const count = refusal && shardCountIn(refusal)
     const isOutdated = count !== null && this.#adoptShardCount(count)
     if (insists && refusal && TRANSIENT.includes(refusal.kind)) {

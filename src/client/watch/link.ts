@@ -143,11 +143,7 @@ export class Link extends ItemCollector {
         this.#confirmedMs = this.#io.clock.monotonicMs()
         return
     }
-    const error = errorReplyOf(line)
-    if (error?.kind === 'unknownCommand') {
-      return this.#lose('protocol', 'is too old to support watches: upgrade it')
-    }
-    this.#lose('notRead', `answered: ${textOf(error?.message ?? line)}`)
+    this.#lose('notRead', `answered: ${textOf(errorReplyOf(line)?.message ?? line)}`)
   }
 
   #lose(code: ErrorCode, why: string): void {

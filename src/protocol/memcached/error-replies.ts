@@ -4,7 +4,7 @@
  */
 import { KEY_MOVED_ERROR } from '../commands/migration-lines.ts'
 import { OUT_OF_ORDER, SESSION_OVER } from '../commands/session-lines.ts'
-import { DENIED, OLDER_SERVERS, WOULD_CHANGE } from './replies.ts'
+import { DENIED, WOULD_CHANGE } from './replies.ts'
 
 /** The request was not applied, and never will be. */
 export const NOT_STORED = 'SERVER_ERROR not stored'
@@ -19,8 +19,6 @@ const KINDS = [
   [KEY_MOVED_ERROR, 'moved'],
   [OUT_OF_ORDER, 'outOfOrder'],
   [WOULD_CHANGE, 'wouldChange'],
-  [`${NOT_STORED}: not a command`, 'olderLeader'],
-  [`${NOT_STORED}: ${OLDER_SERVERS}`, 'olderMembers'],
   [NOT_STORED, 'notStored'],
   [SESSION_OVER, 'sessionOver'],
   [OUTCOME_UNKNOWN, 'unknown'],
@@ -35,7 +33,6 @@ const KINDS = [
   ['CLIENT_ERROR unauthenticated', 'unauthenticated'],
   ['CLIENT_ERROR authentication failure', 'wrongLogin'],
   [DENIED, 'denied'],
-  ['CLIENT_ERROR invalid flag', 'unknownFlag'],
   ['CLIENT_ERROR', 'invalid'],
   ['ERROR Too many open connections', 'connectionsFull'],
   ['ERROR', 'unknownCommand'],
@@ -72,11 +69,6 @@ export function errorReplyOf(line: string): ErrorReply | null {
     isClientError: line.startsWith('CLIENT_ERROR'),
     isNotStored: line.startsWith(NOT_STORED),
   }
-}
-
-/** Whether the server, its leader or another member is too old for the request. */
-export function isTooOld({ kind }: ErrorReply): boolean {
-  return kind === 'unknownFlag' || kind === 'olderLeader' || kind === 'olderMembers'
 }
 
 /** Whether the reply reports progress, so that the timeout of its request may begin again. */

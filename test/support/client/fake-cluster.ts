@@ -140,7 +140,7 @@ export class FakeNode {
   answer: Answer
   /** The reply to the client's handshake. */
   greeting = 'VERSION 1.6.45\r\n'
-  /** The reply to `session`. The default is that of releases without sessions. */
+  /** The reply to `session`. By default the server opens none. */
   session = 'ERROR\r\n'
   /** Every request received, except for handshakes. */
   readonly requests: string[] = []

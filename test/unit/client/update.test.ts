@@ -1,7 +1,6 @@
 /** `update`: what it writes back, when it retries, and when it gives up. */
-import { describe, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { UPDATE_ATTEMPTS_MAX, type WriteOptions } from '../../../src/client/client.ts'
-import { WHY_OLDER } from '../../../src/server/peers/refusals.ts'
 import { FakeCluster, watch } from '../../support/client/fake-cluster.ts'
 
 const LEADER = 11
@@ -75,54 +74,6 @@ test.each<[string, WriteOptions | undefined, string]>([
   const { cluster, client, server } = await play('41', alone)
   await cluster.run(client.update('k', next, options))
   expect(server.requests).toEqual(['gets k', `${line}\r\n42`])
-})
-
-describe('with a server too old to keep an expiry', () => {
-  const OLD = [
-    'CLIENT_ERROR invalid flag',
-    'SERVER_ERROR not stored: not a command',
-    `SERVER_ERROR not stored: ${WHY_OLDER}`,
-  ]
-
-  async function playOld(refusal: string, debug: string) {
-    const played = await play('41', alone)
-    const { server } = played
-    const { answer } = server
-    server.answer = (request, connection) => {
-      if (request.startsWith('ms ')) return `${refusal}\r\n`
-      return request.startsWith('me ') ? `${debug}\r\n` : answer(request, connection)
-    }
-    return played
-  }
-
-  test.each(OLD)('the item gets its remaining TTL: %s', async (refusal) => {
-    const { cluster, client, item, server } = await playOld(refusal, 'ME k exp=29 la=1 cas=1')
-    expect(String(await cluster.run(client.update('k', next)))).toBe('42')
-    expect(item.value).toBe('42')
-    expect(server.requests.slice(2)).toEqual(['me k', 'cas k 7 29 2 1\r\n42'])
-  })
-
-  test.each([
-    ['one that stays stays', -1, '0'],
-    ['one in its last moment does not stay', 0, '1'],
-    ['one that goes at a time far off', 2_592_001, '1702592001'],
-    ['one that goes later than a call can say', 99_999_999_999, '4853600000'],
-  ])('%s', async (_, leftS, exptime) => {
-    const { cluster, client, server } = await playOld(OLD[0] ?? '', `ME k exp=${leftS} la=1 cas=1`)
-    await cluster.run(client.update('k', next))
-    expect(server.requests.at(-1)).toBe(`cas k 7 ${exptime} 2 1\r\n42`)
-  })
-
-  test('an item that disappeared meanwhile is read again', async () => {
-    const { cluster, client, item, server, verbs } = await playOld(OLD[0] ?? '', 'EN')
-    const { answer } = server
-    server.answer = (request, connection) => {
-      if (request === 'me k') item.value = null
-      return answer(request, connection)
-    }
-    expect(String(await cluster.run(client.update('k', next)))).toBe('1')
-    expect(verbs()).toEqual(['gets', 'ms', 'me', 'gets', 'add'])
-  })
 })
 
 test('a missing item is added', async () => {

@@ -125,12 +125,12 @@ test('locks, invalidated items and placeholders do not become values', async () 
   expect(values()).toEqual({ 'user:2': 'new', refreshing: 'valid', empty: '' })
 })
 
-test.each(['current', 'older'])('a held lock is not overwritten on a %s server', async (age) => {
+test('a held lock is not overwritten', async () => {
   const { client, restore, values, told } = await play()
   const holder = 'ab'.repeat(12)
   await client.set('user:1', holder, { expiresInS: 10 })
   await client.set('user:2', holder)
-  client.locks = age === 'older' ? null : new Set(['user:1'])
+  client.locks = new Set(['user:1'])
   for (const isDryRun of [true, false]) {
     expect(await restore({ isDryRun, overwrites: true })).toMatchObject({ restored: 2, locked: 1 })
   }
@@ -147,7 +147,7 @@ test.each([
   client[INSPECT] = async (key) => {
     const state = await inspect(key)
     await client.set(key, 'other')
-    if (isLock) client.locks?.add(key)
+    if (isLock) client.locks.add(key)
     return state
   }
   await restore({ keys: ['user:2'], overwrites: true })

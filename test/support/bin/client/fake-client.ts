@@ -25,15 +25,14 @@ export class FakeClient implements Client, Inspector {
   readonly reads: ReadOptions[] = []
   /** Called before each write. Throw from it to fail the write. */
   onWrite: (key: string, options: CallOptions) => Promise<void> | void = () => {}
-  /** The keys whose items are locks; null plays a server that does not report locks. */
-  locks: Set<string> | null = new Set()
+  /** The keys whose items are locks. */
+  locks = new Set<string>()
   #unique = 0n
 
   async [INSPECT](key: string): Promise<ItemState | null> {
     const item = this.items.get(key)
     if (!item) return null
-    const hasExpiry = item.expiresInS !== 0 || item.expiresAt !== undefined
-    return { casUnique: item.casUnique, hasExpiry, isLock: this.locks?.has(key) ?? null }
+    return { casUnique: item.casUnique, isLock: this.locks.has(key) }
   }
 
   get(key: string, options?: ReadOptions): Promise<Buffer | null>
