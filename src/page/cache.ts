@@ -6,7 +6,7 @@ import type { CacheFigures } from './snapshot.ts'
 import { type Tree, tag } from './tree.ts'
 import { countText } from './words.ts'
 
-export function cacheFigures(cache: CacheFigures | null | undefined): Tree {
+export function cacheFigures(cache: CacheFigures | null): Tree {
   const { hitRate = null, evictionsPerSecond = null, readMs = null, writeMs = null } = cache ?? {}
   const entry = (title: string, text: string) =>
     tag('div', { 'data-key': title }, tag('dt', {}, title), tag('dd', {}, text))

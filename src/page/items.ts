@@ -20,8 +20,8 @@ export interface PageItem {
   readonly etag: string
   readonly flags: string
   readonly expiresAtMs: number | null
-  /** The seconds left when it was read; -1 for no expiry. null from a server of an earlier version. */
-  readonly leftS: number | null
+  /** The seconds left when it was read; -1 for no expiry. */
+  readonly leftS: number
   readonly isLocal: boolean
 }
 
@@ -55,7 +55,7 @@ export async function read(asker: Asker, path: string): Promise<HttpReply & { is
 
 /** @param listed The key's path from a listing. @returns an error message if the read fails. */
 export async function readItem(asker: Asker, listed: string): Promise<PageItem | string> {
-  // Servers of earlier versions list paths with dot segments.
+  // A listed path may have `//` or `%2F..%2F`, which a reverse proxy would resolve.
   const path = keyPath(listed.slice(KEYS_PATH.length).replace(/^\?key=/, ''))
   return itemOf(path, await read(asker, path))
 }
@@ -63,7 +63,6 @@ export async function readItem(asker: Asker, listed: string): Promise<PageItem |
 function itemOf(path: string, reply: HttpReply & { isLocal: boolean }): PageItem | string {
   if (reply.status !== 200) return sentence(messageOf(reply))
   const { headers, body: value, isLocal } = reply
-  const left = headers.get('raftcached-ttl')
   return {
     path,
     value,
@@ -71,7 +70,7 @@ function itemOf(path: string, reply: HttpReply & { isLocal: boolean }): PageItem
     etag: headers.get('etag') ?? '',
     flags: headers.get('raftcached-flags') ?? '0',
     expiresAtMs: expiryIn(headers),
-    leftS: left === null ? null : Number(left),
+    leftS: Number(headers.get('raftcached-ttl')),
   }
 }
 
@@ -80,10 +79,9 @@ export function expiryIn(headers: Headers): number | null {
   return expires === null ? null : Date.parse(expires)
 }
 
-/** The item's TTL in seconds; 0 for no expiry. Only earlier versions need the clock for it. */
-export function ttlOf({ expiresAtMs, leftS }: PageItem, { nowMs }: Clock): number {
-  if (expiresAtMs === null) return 0
-  return Math.max(1, leftS ?? Math.ceil((expiresAtMs - nowMs) / 1_000))
+/** The item's TTL in seconds; 0 for no expiry. */
+export function ttlOf({ expiresAtMs, leftS }: PageItem): number {
+  return expiresAtMs === null ? 0 : Math.max(1, leftS)
 }
 
 /**
@@ -103,7 +101,7 @@ export async function saveItem(
   if (typeof before === 'string') return { outcome: 'never', text: before }
   const isOnlyTtlMissing = ttlS !== null && areSame(before.value, value)
   if (before.etag !== item.etag && !isOnlyTtlMissing) return compared(before, value)
-  const ttl = ttlS ?? (before.leftS === null ? ttlOf(before, clock) : 'keep')
+  const ttl = ttlS ?? 'keep'
   const target = ttl === 0 ? path : withParameter(path, `ttl=${ttl}`)
   const headers = { 'if-match': before.etag, 'raftcached-flags': before.flags }
   const reply = await asker.request(target, { method: 'PUT', headers, body: value })

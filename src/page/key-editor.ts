@@ -100,7 +100,7 @@ export class KeyEditor {
 
   #take(item: PageItem): void {
     const { value, etag, flags, expiresAtMs } = item
-    const ttlS = ttlOf(item, this.#watch)
+    const ttlS = ttlOf(item)
     this.#item = item
     if (!this.#isTtlTyped) this.#ttlField.value = ttlS === 0 ? '' : String(ttlS)
     this.#key?.onItem(item)

@@ -99,7 +99,7 @@ function row(
   mayChange: boolean,
 ): Tree {
   const { id, address, role, isSilent, isMember } = server
-  const hasOtherVoter = servers.some((other) => other !== server && other.isVoter !== false)
+  const hasOtherVoter = servers.some((other) => other !== server && other.isVoter)
   const button = (change: string, text: string) => {
     const names = { 'data-key': change, 'data-change': `${change} ${id}` }
     return tag(

@@ -16,8 +16,8 @@ export interface PageSnapshot {
   readonly shards: readonly Shard[]
   readonly move: Migration | null
   readonly requests: readonly Second[]
-  /** null if no server reported them; absent from older servers. */
-  readonly cache?: CacheFigures | null
+  /** null if no server reported them. */
+  readonly cache: CacheFigures | null
   readonly events: readonly ClusterEvent[]
   /** Shown in place of the servers and shards, for a `serve` that has no other member. */
   readonly singleServer?: SingleServerView
@@ -117,8 +117,7 @@ export interface ServerRow {
   readonly address: string
   readonly role: string
   readonly isMember: boolean
-  /** Absent before 0.6.0. */
-  readonly isVoter?: boolean
+  readonly isVoter: boolean
   readonly isSilent: boolean
   readonly startedMs: number | null
   readonly heardMs: number | null

@@ -17,6 +17,7 @@ const WELL: PageSnapshot = {
   shards: [],
   move: null,
   requests: [],
+  cache: null,
   events: [],
   access: { right: 'admin', prefix: '' },
   verdict: { tone: 'well', sentence: '', margin: '', advice: null, details: [] },
@@ -156,12 +157,10 @@ describe('a save', () => {
 })
 
 test.each([
-  ['?key=..', '?key=..&ttl=60'],
-  ['..', '?key=..&ttl=60'],
-  ['a%2F..%2Fb', '?key=a%2F..%2Fb&ttl=60'],
-  ['a/../b', '?key=a%2F..%2Fb&ttl=60'],
-  ['a//b+c&d', '?key=a%2F%2Fb%2Bc%26d&ttl=60'],
-  ['a/b', 'a%2Fb?ttl=60'],
+  ['?key=..', '?key=..&ttl=keep'],
+  ['a%2F..%2Fb', '?key=a%2F..%2Fb&ttl=keep'],
+  ['a//b+c&d', '?key=a%2F%2Fb%2Bc%26d&ttl=keep'],
+  ['a/b', 'a%2Fb?ttl=keep'],
 ])('the key listed as %s is saved at %s', async (listed, saved) => {
   const paths: string[] = []
   const headers = new Headers({ etag: '"1"', expires: new Date(60_000).toUTCString() })
