@@ -118,22 +118,21 @@ tests:
   - name: what runs out
     interval: 1m
     input_series:
-      - { series: 'raftcached_memory_bytes{cluster="main", instance="a"}', values: '0+50x20' }
+      - { series: 'raftcached_memory_unevictable_bytes{cluster="main", instance="a"}', values: '0+50x20' }
       - { series: 'raftcached_memory_limit_bytes{cluster="main", instance="a"}', values: '1000x20' }
       - { series: 'raftcached_memory_bytes{cluster="main", instance="cache"}', values: '1000x20' }
       - { series: 'raftcached_memory_unevictable_bytes{cluster="main", instance="cache"}', values: '100x20' }
       - { series: 'raftcached_memory_limit_bytes{cluster="main", instance="cache"}', values: '1000x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="a"}', values: '3221225472x20' }
-      - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="a"}', values: '2147483648x20' }
+      - { series: 'raftcached_disk_warning_bytes{cluster="main", instance="a"}', values: '4294967296x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="b"}', values: '5368709120x20' }
-      - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="b"}', values: '2147483648x20' }
+      - { series: 'raftcached_disk_warning_bytes{cluster="main", instance="b"}', values: '4294967296x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="small"}', values: '524288000x20' }
-      - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="small"}', values: '8388608x20' }
       - { series: 'raftcached_disk_warning_bytes{cluster="main", instance="small"}', values: '536870912x20' }
       - { series: 'raftcached_log_bytes{cluster="main", instance="small"}', values: '1000x20' }
       - { series: 'raftcached_log_bytes{cluster="main", instance="a"}', values: '1000x20' }
       - { series: 'raftcached_disk_free_bytes{cluster="main", instance="cache"}', values: '3221225472x20' }
-      - { series: 'raftcached_disk_kept_bytes{cluster="main", instance="cache"}', values: '2147483648x20' }
+      - { series: 'raftcached_disk_warning_bytes{cluster="main", instance="cache"}', values: '4294967296x20' }
       - { series: 'raftcached_log_bytes{cluster="main", instance="cache"}', values: '1800000000x20' }
       - { series: 'raftcached_refused_total{cluster="main", instance="a", reason="memory"}', values: '0x10 60+60x10' }
       - { series: 'raftcached_refused_total{cluster="main", instance="a", reason="no_leader"}', values: '0x10 60+60x10' }

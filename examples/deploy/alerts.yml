@@ -99,8 +99,8 @@ groups:
           description: 'It would be slow to take over as leader. Its disk or its network is too slow.'
 
       - alert: RaftcachedMemoryLow
-        # A full cache is healthy. Older servers do not evict, and report only the total.
-        expr: (raftcached_memory_unevictable_bytes or raftcached_memory_bytes) / raftcached_memory_limit_bytes > 0.7
+        # A full cache is healthy.
+        expr: raftcached_memory_unevictable_bytes / raftcached_memory_limit_bytes > 0.7
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -115,10 +115,10 @@ groups:
           description: 'Idle users may be logged out. Raise --memory-limit on all servers, or give sessions a shorter lifetime.'
 
       - alert: RaftcachedDiskLow
-        # The log counts as free space, because each snapshot compacts it. Servers up to 0.5.0 report no warning level.
+        # The log counts as free space, because each snapshot compacts it.
         expr: >-
-          raftcached_disk_free_bytes < (raftcached_disk_warning_bytes or 2 * raftcached_disk_kept_bytes)
-          unless raftcached_disk_free_bytes + raftcached_log_bytes >= (raftcached_disk_warning_bytes or 2 * raftcached_disk_kept_bytes)
+          raftcached_disk_free_bytes < raftcached_disk_warning_bytes
+          unless raftcached_disk_free_bytes + raftcached_log_bytes >= raftcached_disk_warning_bytes
         for: 5m
         labels: { severity: warning }
         annotations:
