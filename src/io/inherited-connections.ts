@@ -6,7 +6,7 @@ import net from 'node:net'
 import { readQueue } from './connection-queues.ts'
 import { covers } from './endpoints.ts'
 
-/** The connections without a listener, each with the path of its Unix socket if that is known. They do not read. */
+/** The connections without a listener, each with the path of its Unix socket. They do not read. */
 const waiting = new Map<net.Socket, string | undefined>()
 /** Each with the path of its Unix socket. */
 const listeners = new Map<net.Server, string | undefined>()
@@ -15,15 +15,6 @@ const unreadFds: number[] = []
 const queues = new Set<net.Socket>()
 let onQueuesEnded: (error?: unknown) => void = () => {}
 let areAllListening = false
-
-/** Version 0.7 has stored each connection by itself. */
-export function inheritConnection(fd: number, path: string | undefined): void {
-  add({ fd }, path)
-}
-
-export function hasInheritedConnections(): boolean {
-  return waiting.size > 0
-}
 
 /** See connection-queues.ts. */
 export function inheritQueue(fd: number): void {
@@ -66,7 +57,7 @@ export function closeInherited(): void {
 }
 
 function startReading(fd: number): void {
-  const queue = readQueue(fd, (handle, path) => add({ handle }, path))
+  const queue = readQueue(fd, add)
   queues.add(queue)
   queue.once('end', () => {
     queues.delete(queue)
@@ -74,8 +65,8 @@ function startReading(fd: number): void {
   })
 }
 
-function add(source: { fd: number } | { handle: object }, path: string | undefined): void {
-  const options = { ...source, allowHalfOpen: true, manualStart: true }
+function add(handle: object, path: string | undefined): void {
+  const options = { handle, allowHalfOpen: true, manualStart: true }
   const socket = new net.Socket(options as net.SocketConstructorOpts).on('error', () => {})
   if (deliver(socket, path)) return
   if (areAllListening) socket.destroySoon()
@@ -86,9 +77,7 @@ function add(source: { fd: number } | { handle: object }, path: string | undefin
 function deliver(socket: net.Socket, socketPath: string | undefined): boolean {
   for (const [server, path] of listeners) {
     if (!server.listening) continue
-    // The path is unknown if version 0.7 has stored a client of another network namespace.
-    const isAtPath = socket.localPort === undefined && (socketPath ?? path) === path
-    if (path === undefined ? isAtAddressOf(server, socket) : isAtPath)
+    if (path === undefined ? isAtAddressOf(server, socket) : socketPath === path)
       return server.emit('connection', socket)
   }
   return false

@@ -4,14 +4,11 @@
  */
 import fs from 'node:fs'
 import net from 'node:net'
-import { inheritConnection, inheritQueue } from './inherited-connections.ts'
+import { inheritQueue } from './inherited-connections.ts'
 import type { Address } from './io.ts'
 
 export const FIRST_FD = 3
-/**
- * The name under which the service manager stores the queues of client connections. Version 0.7 stores
- * connections under this name, and so closes the queues after a downgrade, instead of failing to start.
- */
+/** The name under which the service manager stores the queues of client connections. */
 export const CONNECTION_NAME = 'raftcached-client'
 /** Linux lowers this to its own limit. */
 const BACKLOG = 65_535
@@ -42,9 +39,7 @@ export function inheritSockets(): InheritedSockets | null {
   const pathOf = (fd: number): string | undefined => pathsByInode.get(fs.fstatSync(fd).ino)
   for (let fd = FIRST_FD; fd < FIRST_FD + Number(count); fd++) {
     if (names[fd - FIRST_FD] === CONNECTION_NAME) {
-      const path = pathOf(fd)
-      if (path === '') inheritQueue(fd)
-      else inheritConnection(fd, path)
+      inheritQueue(fd)
       continue
     }
     const socket = openSocket(fd)

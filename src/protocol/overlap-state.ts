@@ -3,7 +3,6 @@
  *
  * systemd watches only a stand-in for the server, so `PREDECESSOR_FILE` names the server, for the unit and
  * for the next process. The first line is the process ID. The server appends each state that it enters.
- * Version 0.8 has no `running`, and writes no word for `relay`.
  *
  *     state      the server                            the next state follows
  *     running    has a stand-in                        SIGURG and SIGINT from the unit
@@ -39,6 +38,6 @@ export function encodeState(state: OverlapState): string {
 export function decodeOverlap(text: string): OverlapRecord | null {
   const [first, ...words] = text.trim().split('\n')
   const pid = Number(first)
-  const state = (words.at(-1) ?? 'relay') as OverlapState
+  const state = words.at(-1) as OverlapState
   return Number.isInteger(pid) && pid > 1 ? { pid, state } : null
 }

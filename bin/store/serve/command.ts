@@ -54,7 +54,7 @@ function run(command: Command): Promise<void> {
   let startWatch: StartWatch | undefined
   const start = async (): Promise<void> => {
     const inherited = inheritSockets()
-    await claimConnections()
+    claimConnections()
     if (inherited) startWatch = new StartWatch(inherited)
     const flags = await resolveFlags(command)
     if (startWatch) startWatch.timeoutMs = flags.requestTimeout

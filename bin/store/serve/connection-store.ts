@@ -6,11 +6,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { explain } from '../../../src/admin/explain.ts'
 import { QUEUE_LENGTH, QueueWriter } from '../../../src/io/connection-queues.ts'
-import {
-  closeInherited,
-  hasInheritedConnections,
-  whenQueuesEnd,
-} from '../../../src/io/inherited-connections.ts'
+import { whenQueuesEnd } from '../../../src/io/inherited-connections.ts'
 import { CONNECTION_NAME, FIRST_FD } from '../../../src/io/inherited-sockets.ts'
 import { printError } from '../../lib/service-manager.ts'
 
@@ -23,19 +19,11 @@ const NOTIFY_MS = 10_000
 /** The removal of what the previous process has stored. null once this process stores its own queues. */
 let removal: Promise<void> | null = Promise.resolve()
 
-/**
- * Await it before this process listens. A connection that version 0.7 has stored must leave the store
- * before it is read, or a crash would pass a half-read request to the next process.
- */
-export async function claimConnections(): Promise<void> {
+/** Call it before this process listens. */
+export function claimConnections(): void {
   whenQueuesEnd((error) => {
     if (error) reportLoss(error)
     removal &&= removeStored().catch(() => {}) // the next process finds empty queues
-  })
-  if (!hasInheritedConnections()) return
-  await removeStored().catch((error) => {
-    reportLoss(error)
-    closeInherited()
   })
 }
 

@@ -23,7 +23,7 @@ import { isRestartCancelled } from './unit-processes.ts'
 
 /** The unit's `RestartKillSignal=`. Every release stops gracefully on this signal. */
 const RESTART_SIGNAL = 'SIGINT'
-/** The unit sends this signal before a stop. Units before version 0.8, which permit no overlap, do not. */
+/** The unit sends this signal before a stop. */
 const OVERLAP_SIGNAL = 'SIGURG'
 /** How long to wait for the new process, plus a multiple of the time that the snapshot has taken. */
 const SUCCESSOR = { ms: 60_000, snapshotFactor: 3 } as const

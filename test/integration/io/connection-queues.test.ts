@@ -14,13 +14,15 @@ const RECEIVER = `
   process.stdin.resume().on('end', () => {
     for (const fd of [3, 4]) readQueue(fd, (handle, path) => new net.Socket({ handle }).end(path ?? 'tcp'))
   })`
+/** It closes any connection that it takes from the queue. */
 const PEER = `
   import { io } from '${ROOT}/dist/bin/lib/io.js'
-  import { hasInheritedConnections, inheritQueue } from '${ROOT}/dist/src/io/inherited-connections.js'
+  import { closeInherited, inheritQueue } from '${ROOT}/dist/src/io/inherited-connections.js'
   inheritQueue(3)
+  closeInherited()
   process.stdin.resume().on('end', async () => {
     await io.network.listen({ host: '127.0.0.1', port: 0 }, () => {})
-    setTimeout(() => process.stdout.write(hasInheritedConnections() + '\\n', () => process.exit()), 200)
+    setTimeout(() => process.stdout.write('listened', () => process.exit()), 200)
   })`
 
 test('full queues keep their connections open after the sender has closed everything', async () => {
@@ -69,6 +71,8 @@ test('a listener at another port, such as the peer port, leaves the connections 
   const remote = { host: '127.0.0.1', port: 0 }
   const stream = { handle: Reflect.get(accepted, '_handle'), remote, read: () => Buffer.alloc(0) }
   new QueueWriter(receiver.stdio.slice(3)).send([stream])
+  client.resume()
   receiver.stdin?.end()
-  expect(await text(receiver.stdout as Readable)).toBe('false\n')
+  expect(await text(receiver.stdout as Readable)).toBe('listened')
+  expect(client.readableEnded).toBe(false)
 })

@@ -7,14 +7,6 @@ test('the last state counts', () => {
   expect(decodeOverlap(text)).toEqual({ pid: 42, state: 'preload' })
 })
 
-test.each([
-  ['42\n', 'relay'],
-  ['42\npreload\n', 'preload'],
-  ['42\npreload\nreleased\n', 'released'],
-])('the file %j of version 0.8 means %s', (text, state) => {
-  expect(decodeOverlap(text)).toEqual({ pid: 42, state })
-})
-
 test.each(['', 'released\n', '1\n', '-1\nrunning\n'])('%j names no process', (text) => {
   expect(decodeOverlap(text)).toBeNull()
 })
