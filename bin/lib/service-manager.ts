@@ -39,7 +39,7 @@ export function printError(text: string): void {
 
 /** Adds a long-running command's options from the table, and applies `--sysexits` to their errors. */
 export function addServiceOptions(command: Command, name: OptionCommand): Command {
-  addOptions(command, name, process.env)
+  addOptions(command, name)
   if (!optionsOf(name).some((option) => option.name === 'sysexits')) return command
   return command.exitOverride(({ exitCode }) => {
     process.exit(exitCode === 0 ? 0 : settingsExitStatus())

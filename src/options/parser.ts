@@ -27,22 +27,13 @@ export class TableOption extends Option {
   }
 }
 
-/** @param variables Those that the command will read. */
-export function addOptions(
-  command: Command,
-  name: OptionCommand,
-  variables: Variables = {},
-): Command {
-  for (const option of optionsOf(name)) addTableOption(command, option, variables)
+export function addOptions(command: Command, name: OptionCommand): Command {
+  for (const option of optionsOf(name)) addTableOption(command, option)
   if (name === 'serve') addUnsupportedOptions(command)
   return command
 }
 
-export function addTableOption(
-  command: Command,
-  spec: CommandOption,
-  variables: Variables = {},
-): void {
+export function addTableOption(command: Command, spec: CommandOption): void {
   const { name, long, parse, choices, variable, group, negationHelp } = spec
   const option = new TableOption(name, spec.flags, spec.help)
   if (parse) option.argParser(parse as (text: string) => unknown)
@@ -51,7 +42,7 @@ export function addTableOption(
     option.argParser((text, previous) => check?.(text.toLowerCase(), previous))
   }
   if (spec.default !== undefined) option.default(spec.default, spec.defaultText)
-  if (variable !== null && whySkipped(spec, variables) === null) option.env(variable)
+  if (variable !== null) option.env(variable)
   option.makeOptionMandatory(spec.isRequired ?? false)
   command.addOption(option.helpGroup(HELP_GROUPS[spec.isCommon ? 'common' : group]))
   if (negationHelp === undefined) return
@@ -65,22 +56,6 @@ export function addTableOption(
  */
 export function withoutComment(flags: string, text: string): string {
   return /<(path|dir|file|name|prefix)/.test(flags) ? text : text.replace(/^([^#/]*?)\s*#.*/, '$1')
-}
-
-/** What is wrong with the value of a variable that must not fail the start; otherwise null. */
-export function whySkipped(
-  { wasIgnored, variable, parse, flags }: CommandOption,
-  variables: Variables,
-): string | null {
-  const text = variable && withoutComment(flags, variables[variable] ?? '')
-  if (!wasIgnored || !text) return null
-  try {
-    const parseValue: (text: string, before: never) => unknown = parse ?? parseSwitch
-    parseValue(text, undefined as never)
-    return null
-  } catch (error) {
-    return (error as Error).message
-  }
 }
 
 function addUnsupportedOptions(command: Command): void {
@@ -129,10 +104,10 @@ export function resetOption(command: Command, option: Option): void {
 }
 
 /** A parser of the options that memcached.conf may have. It throws its errors, and prints nothing. */
-export function createServeParser(variables: Variables = {}): Command {
+export function createServeParser(): Command {
   const command = new Command().helpOption(false)
   for (const option of optionsOf('serve')) {
-    if (!option.isRefusedInFile) addTableOption(command, option, variables)
+    if (!option.isRefusedInFile) addTableOption(command, option)
   }
   addUnsupportedOptions(command)
   return command.exitOverride().configureOutput({ outputError: () => {} })
@@ -152,7 +127,7 @@ export function parseServeOptions(
   variables: Variables,
   args: readonly string[] = [],
 ): Partial<ServeFlags> {
-  const command = createServeParser(variables)
+  const command = createServeParser()
   command.parseOptions([...args])
   for (const option of command.options) {
     const text = option.envVar && withoutComment(option.flags, variables[option.envVar] ?? '')

@@ -39,8 +39,6 @@ export interface OptionSpec {
   readonly isRequired?: boolean
   /** Whether memcached.conf must not have the option. */
   readonly isRefusedInFile?: boolean
-  /** Whether a release ignored the variable. An invalid value must then not fail the start. */
-  readonly wasIgnored?: boolean
 }
 
 export interface OptionRow extends OptionSpec {

@@ -63,7 +63,6 @@ import {
 
 const SERVERS = ['serve', 'addsrv'] as const
 const LISTENERS = [...SERVERS, 'up', 'addlb', 'proxy'] as const
-const NEW_IN_SERVE = { wasIgnored: true } as const
 
 const LOOPBACK = STANDALONE.host
 const BALANCER_SERVER_PORT = 5001
@@ -396,7 +395,6 @@ const OPTIONS = {
     default: SEGMENT_BYTES,
     group: 'storage',
     commands: SERVERS,
-    variants: { serve: NEW_IN_SERVE },
   },
   scrubInterval: {
     flags: '--scrub-interval <ms>',
@@ -405,7 +403,6 @@ const OPTIONS = {
     default: SCRUB_INTERVAL_MS,
     group: 'storage',
     commands: SERVERS,
-    variants: { serve: NEW_IN_SERVE },
   },
 
   // Clients
@@ -480,7 +477,7 @@ const OPTIONS = {
     group: 'client',
     commands: [...SERVERS, 'proxy'],
     variants: {
-      serve: { ...NEW_IN_SERVE, default: SERVE_REQUEST_TIMEOUT_MS },
+      serve: { default: SERVE_REQUEST_TIMEOUT_MS },
       proxy: { help: 'how long a request is retried', default: PROXY_REQUEST_TIMEOUT_MS },
     },
   },
@@ -555,7 +552,6 @@ const OPTIONS = {
     parse: parseZone,
     group: 'cluster',
     commands: SERVERS,
-    variants: { serve: NEW_IN_SERVE },
   },
   shards: {
     flags: '--shards <count>',
@@ -599,7 +595,6 @@ const OPTIONS = {
     default: DEFAULT_RULES.votersMax,
     group: 'cluster',
     commands: SERVERS,
-    variants: { serve: NEW_IN_SERVE },
   },
   evictAfter: {
     flags: '--evict-after <ms>',
@@ -608,7 +603,6 @@ const OPTIONS = {
     default: DEFAULT_RULES.evictAfterMs,
     group: 'cluster',
     commands: SERVERS,
-    variants: { serve: NEW_IN_SERVE },
   },
   closeWhenIsolated: {
     flags: '--close-when-isolated',
@@ -665,7 +659,6 @@ const OPTIONS = {
     help: 'also accept plaintext clients, while TLS is rolled out',
     group: 'security',
     commands: LISTENERS,
-    variants: { serve: NEW_IN_SERVE },
   },
   upstreamTls: {
     flags: '--upstream-tls',

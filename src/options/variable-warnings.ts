@@ -3,7 +3,7 @@
 import { Command } from 'commander'
 import { MISSING_OPTIONS } from './differences.ts'
 import type { Variables } from './parser.ts'
-import { addOptions, whySkipped, withoutComment } from './parser.ts'
+import { addOptions, withoutComment } from './parser.ts'
 import { parsePrefixes } from './prefixes.ts'
 import type { ServiceCommand } from './row.ts'
 import { SERVICE_COMMANDS } from './row.ts'
@@ -107,8 +107,6 @@ function isFromKubernetes(name: string, value: string): boolean {
 
 function valueWarning(option: CommandOption, variables: Variables): string | null {
   const { variable, parse } = option
-  const why = whySkipped(option, variables)
-  if (why !== null) return `${variable} is ignored, because its value is invalid: ${why}`
   if (variable === null || parse === parsePrefixes) return null
   if (/\s#|#.*\s/.test(withoutComment(option.flags, variables[variable] ?? '')))
     return `the comment after ${variable} is part of its value: move the comment to a line of its own`

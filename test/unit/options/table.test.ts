@@ -39,8 +39,6 @@ test.each([
   ['serve', 'PORT=11212', 'use RAFTCACHED_CPORT'],
   ['serve', 'MAX_CONNECTIONS=9', 'use RAFTCACHED_CONN_LIMIT'],
   ['serve', 'CIP=0.0.0.0', 'use --listen'],
-  ['serve', 'REQUEST_TIMEOUT=5s', 'invalid'],
-  ['serve', 'TLS_OPTIONAL=secret', 'invalid'],
   ['serve', 'DATA="/secret"', 'quotation marks'],
   ['addsrv', 'KEEP=secret', 'raftcached config'],
   ['node', 'MEMORY_LIMIT=1g', 'node --help'],
@@ -82,10 +80,8 @@ test('a shell may have the variables of any command that ends by itself', async 
   expect(names.flatMap((name) => variableWarnings('serve', { [name]: '1' }))).toEqual([])
 })
 
-test('an invalid variable that a release ignored leaves the default', () => {
-  expect(parseServeOptions({ RAFTCACHED_MAX_VOTERS: '4', RAFTCACHED_EVICT_AFTER: '9000' })).toEqual(
-    { evictAfter: 9_000 },
-  )
+test('an invalid variable is refused, like an invalid flag', () => {
+  expect(() => parseServeOptions({ RAFTCACHED_MAX_VOTERS: '4' })).toThrow('odd')
   expect(() => parseServeOptions({}, ['--max-voters', '4'])).toThrow('odd')
 })
 
