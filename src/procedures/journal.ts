@@ -18,10 +18,7 @@ import {
   recordOf,
 } from '../protocol/cluster/shape.ts'
 import { violated } from '../protocol/invariant.ts'
-import { JOURNAL_FILE, WORK_DIRECTORY, WORLD_READABLE } from './names.ts'
-
-/** Version 0.5 left this file after an undo that was killed. */
-const LEGACY_UNDO_FILE = `${WORK_DIRECTORY}.undoing`
+import { JOURNAL_FILE, WORLD_READABLE } from './names.ts'
 
 const PROCEDURES = {
   takeover: { noun: 'a takeover', command: 'raftcached takeover' },
@@ -56,8 +53,7 @@ export type Journal = Shaped<typeof JOURNAL>
 /** Every user can read the journal. @returns null if no procedure is unfinished. */
 export async function readJournal(files: Pick<HostFiles, 'readFile'>): Promise<Journal | null> {
   const bytes = await files.readFile(JOURNAL_FILE)
-  if (!bytes)
-    return (await files.readFile(LEGACY_UNDO_FILE)) && { procedure: 'undo', origin: 'standalone' }
+  if (!bytes) return null
   const journal = parseObject(bytes.toString())
   if (hasShape(journal, JOURNAL)) return journal
   throw new Error(`${JOURNAL_FILE} is damaged: remove the file, and run the command again`)
@@ -72,7 +68,6 @@ export async function updateJournal(host: HostFiles, fields: Partial<Journal>): 
 }
 
 export async function removeJournal(host: HostFiles): Promise<void> {
-  await host.remove(LEGACY_UNDO_FILE)
   await host.remove(JOURNAL_FILE)
 }
 
