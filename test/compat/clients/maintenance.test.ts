@@ -67,7 +67,7 @@ async function restart(manager: ServiceManager, args: readonly (string | number)
 test('through a rolling upgrade, restarts of the proxy and a hung leader', {
   timeout: TIMEOUT_MS,
 }, async () => {
-  const release = placeOf(await buildRelease('d31fd55'))
+  const release = placeOf(await buildRelease('40a1296'))
   const place = { ...release, command: [...release.command] }
   const cluster = await TestCluster.launch({ balancer: place, servers: [place, place, place] })
   onTestFinished(() => cluster.stop())

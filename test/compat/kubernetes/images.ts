@@ -11,8 +11,8 @@ import { execute } from '../package/debian.ts'
 import { buildRelease } from '../release/build.ts'
 
 export const IMAGE = 'raftcached:test'
-/** Release 0.8.0, which is the first with a chart. */
-export const RELEASE = '9317801'
+/** The release from which a cluster is upgraded while it runs. */
+export const RELEASE = '40a1296'
 export const RELEASED_IMAGE = `raftcached:${RELEASE}`
 
 const BUILD_LAYERS = `

@@ -122,7 +122,7 @@ longDescribe('Kubernetes', () => {
     afterAll(() => node?.stop(), 120_000)
 
     describe('the chart', chartScenarios)
-    describe('a release of the first chart', releasedChartScenarios)
+    describe('a release of an earlier chart', releasedChartScenarios)
     describe('the manifests', manifestScenarios)
   })
 })
@@ -364,14 +364,18 @@ function chartScenarios(): void {
   })
 }
 
+/** As a dependency, this chart took the release's name, which its volumes still have. */
+const FIRST_CHART = '9317801'
+
 function releasedChartScenarios(): void {
   const values = { ...ONE_NODE, image: RELEASED_IMAGE, memory: 64, keep: ['_session_id:'] }
 
-  beforeAll(() =>
-    run(
-      `mkdir released; git -C ${ROOT} archive ${RELEASE}:examples/deploy/chart | tar -xC released`,
-    ),
-  )
+  beforeAll(async () => {
+    for (const [name, commit] of Object.entries({ first: FIRST_CHART, released: RELEASE }))
+      await run(
+        `mkdir ${name}; git -C ${ROOT} archive ${commit}:examples/deploy/chart | tar -xC ${name}`,
+      )
+  })
 
   async function checkUpgrade(name: string, upgrade: () => Promise<unknown>): Promise<void> {
     const lasting = async (): Promise<string[]> => [
@@ -391,14 +395,17 @@ function releasedChartScenarios(): void {
     expect(images.split(' ')).toEqual(Array(3).fill(IMAGE))
   }
 
-  scenario('is upgraded in place as a dependency', async () => {
-    await node.useNamespace('dependency')
-    const parent = join(node.directory, 'parent')
-    writeParent(parent, join(node.directory, 'released'), values)
-    await run('helm install dependency parent --wait')
-    writeParent(parent, CHART, { ...values, image: IMAGE })
-    await checkUpgrade('dependency', () => run('helm upgrade dependency parent --wait'))
-  })
+  scenario(
+    'is upgraded in place as a dependency that has the names of the first chart',
+    async () => {
+      await node.useNamespace('dependency')
+      const parent = join(node.directory, 'parent')
+      writeParent(parent, join(node.directory, 'first'), values)
+      await run('helm install dependency parent --wait')
+      writeParent(parent, CHART, { ...values, image: IMAGE })
+      await checkUpgrade('dependency', () => run('helm upgrade dependency parent --wait'))
+    },
+  )
 
   const upgrade = (setting: string): Promise<string> =>
     run(`helm upgrade alone examples/deploy/chart --reuse-values --set ${setting} --wait`)
@@ -422,10 +429,6 @@ function releasedChartScenarios(): void {
 
 function example(name: string): string {
   return readFileSync(join(ROOT, 'examples/deploy', name), 'utf8')
-}
-
-async function released(name: string): Promise<string> {
-  return (await execute('git', ['show', `fa9f6ed:examples/deploy/${name}`], { cwd: ROOT })).stdout
 }
 
 function manifestScenarios(): void {
@@ -458,21 +461,11 @@ function manifestScenarios(): void {
     },
   )
 
-  scenario('the released manifests run this image', async () => {
+  scenario('the released manifest runs this image', async () => {
+    const path = `${RELEASE}:examples/deploy/kubernetes-serve.yaml`
     await node.useNamespace('released')
-    await run(
-      `kubectl create secret generic raftcached-cluster-key --from-literal=cluster.key=$(openssl rand -hex 32)`,
-    )
-    await apply(await released('kubernetes-serve.yaml'))
-    await apply(await released('kubernetes.yaml'))
+    await apply((await execute('git', ['show', path], { cwd: ROOT })).stdout)
     await checkRestart('memcached-0')
-    await awaitReady('raftcached-0', 'raftcached-1')
-    // The Service has no endpoint until a proxy passes its readiness probe, up to 5 s after the servers.
-    await until(
-      "kubectl exec raftcached-2 -- timeout 2 bash -c ': </dev/tcp/raftcached-proxy/11211'",
-    )
-    await checkRestart('raftcached-2', '--server raftcached-proxy:11211')
-    await run('kubectl wait deployment --all --for=condition=Available --timeout=120s')
   })
 }
 

@@ -5,6 +5,9 @@ import { buildOnce, buildOrReuse } from '../../support/artifacts.ts'
 import { ROOT } from '../../support/root.ts'
 import { execute } from './debian.ts'
 
+/** The commit of the release from which a package is upgraded while it runs. */
+export const PREVIOUS_RELEASE = '40a1296'
+
 export const NODE_LICENSE = 'The text of the LICENSE file beside the packaged Node.js'
 
 /**
@@ -40,7 +43,7 @@ export async function buildPackages(
 }
 
 /** Extracts and builds an earlier commit, with the dependencies of its own lock file. */
-export async function checkOutRelease(commit: string, directory: string): Promise<void> {
+async function checkOutRelease(commit: string, directory: string): Promise<void> {
   const script = 'mkdir "$2"; git -C "$1" archive $0 | tar -x -C "$2"; cd "$2"; npm ci'
   await execute('bash', ['-ec', script, commit, ROOT, directory])
 }

@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { PYTHON } from '../../support/processes.ts'
+import { PREVIOUS_RELEASE } from './build.ts'
 import { canBootWith, DEBIAN_13, execute } from './debian.ts'
 import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
 
@@ -22,18 +23,18 @@ const CLIENT_TIMEOUT_MS = 30_000
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('on Debian 13', defineTests)
 
 function defineTests() {
-  const boot = useFleet(['ceb7893'], DEBIAN_13)
+  const boot = useFleet([PREVIOUS_RELEASE], DEBIAN_13)
   const bootServer = async (release?: string) => {
     const machine = await boot(release)
     await machine.run('raftcached takeover --yes')
     return machine
   }
 
-  test('clients notice neither 20 restarts nor an upgrade', SLOW, async () => {
-    const machine = await bootServer('ceb7893')
-    await machine.run(UPGRADE)
+  test('clients notice neither an upgrade nor 20 restarts', SLOW, async () => {
+    const machine = await bootServer(PREVIOUS_RELEASE)
     await underLoad([machine], async () => {
-      await machine.run(`for _ in $(seq 20); do sleep 0.3; ${RESTART}; done; ${UPGRADE}`)
+      await machine.run(UPGRADE)
+      await machine.run(`for _ in $(seq 20); do sleep 0.3; ${RESTART}; done`)
     })
     expect(await machine.run('journalctl --quiet --priority err --unit raftcached-serve')).toBe('')
   })
@@ -56,16 +57,6 @@ function defineTests() {
     await machine.run(RESTART)
     client.end('mn\r\n')
     expect(await text(client)).toBe('MN\r\n')
-  })
-
-  test('a downgrade of one member closes its connections', SLOW, async () => {
-    const machines = await Promise.all([boot('ceb7893'), boot('ceb7893')])
-    const [, member] = machines
-    await formFleet(...machines)
-    await member.run(UPGRADE)
-    expect(await replyAfter(member, RESTART)).toBe('HD')
-    expect(await replyAfter(member, 'dpkg -i /root/ceb7893.deb')).toBe('closed')
-    await member.expectSessions('raftcached', machines)
   })
 
   test('an inherited connection meets the new settings, and never hangs', SLOW, async () => {

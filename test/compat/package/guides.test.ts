@@ -7,16 +7,18 @@ import { sectionOf } from '../../support/docs/sections.ts'
 import { stepsIn } from '../../support/docs/transcripts.ts'
 import { eventually } from '../../support/eventually.ts'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
+import { PREVIOUS_RELEASE } from './build.ts'
 import { canBootWith, DEBIAN_13 } from './debian.ts'
 import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
 
 const SLOW = { timeout: 600_000 }
-const PREVIOUS_RELEASE = 'ceb7893'
 /** The scripts run as root, and nobody answers the questions of apt. */
 const PRELUDE = `sudo() { "$@"; }
 apt() { apt-get --yes "$@"; }
 cd /root
 ln -f ${PREVIOUS_RELEASE}.deb previous.deb`
+/** Until a release is prepared, this checkout has the version of the previous one. */
+const PROGRAM_CHECKSUM = "find /usr/lib/raftcached -name '*.js' | sort | xargs cat | cksum"
 const EARLY = 'memc.sess.key.early'
 const LATE = 'memc.sess.key.late'
 
@@ -52,10 +54,10 @@ function defineTests() {
     await follow(first, ...commandsOf('maintain', 'Upgrade'), ...upgrade, downgrade)
     await first.expectSessions('raftcached', machines)
 
-    const oldVersion = await first.run('raftcached --version')
+    const oldProgram = await first.run(PROGRAM_CHECKSUM)
     for (const machine of machines) {
       await follow(machine, ...upgrade)
-      expect(await machine.run('raftcached --version')).not.toBe(oldVersion)
+      expect(await machine.run(PROGRAM_CHECKSUM)).not.toBe(oldProgram)
     }
     await first.ask(`delete ${EARLY}`, `set ${LATE} 0 0 1`, 'x')
     await follow(first, ...commandsOf('maintain', 'Roll back'))

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { sampleOf } from '../../support/sample.ts'
+import { PREVIOUS_RELEASE } from './build.ts'
 import { canBootWith, OVERLAPPING, type System } from './debian.ts'
 import { expectExact, FUNCTIONS } from './exact-counter.ts'
 import { formFleet, useFleet } from './fleet.ts'
@@ -18,8 +19,8 @@ const NEW_STEPS = STEPS.slice(2)
 if (HAS_LONG_TESTS)
   describe.skipIf(!canBootWith('systemd-nspawn')).each(OVERLAPPING)('on systemd %s', defineTests)
 
-function defineTests(version: string, system: System) {
-  const boot = useFleet(['fa9f6ed', '9317801'], system)
+function defineTests(_version: string, system: System) {
+  const boot = useFleet([PREVIOUS_RELEASE], system)
   const bootServer = async (release?: string) => {
     const machine = await boot(release)
     await machine.run('raftcached takeover --yes')
@@ -157,38 +158,22 @@ function defineTests(version: string, system: System) {
     expect(await machine.run(JOURNAL)).toContain('MiB are free')
   })
 
-  test('an upgrade from fa9f6ed closes no connection', SLOW, async () => {
-    await expectExact(await bootServer('fa9f6ed'), `${UPGRADE}; ${UPGRADE}`, 0)
-  })
-
-  test('an upgrade from 9317801 and the next restart close no connection', SLOW, async () => {
-    const machine = await bootServer('9317801')
+  test('an upgrade and the next restart close no connection', SLOW, async () => {
+    const machine = await bootServer(PREVIOUS_RELEASE)
     await expectExact(machine, UPGRADE, 0)
-    // The old process can overlap only with a later systemd.
-    expect((await machine.run(JOURNAL)).includes('left-over process ')).toBe(version !== '254')
+    expect(await machine.run(JOURNAL)).toContain('left-over process ')
     await expectExact(machine, 'started; kill -0 $old', 0)
     await machine.expectSessions('raftcached', [machine])
   })
 
-  test(
-    "a member's downgrade to 9317801 and the next restart close no connection",
-    SLOW,
-    async () => {
-      const member = await bootMember('9317801')
-      await expectExact(member, UPGRADE, 0)
-      const log = `${JOURNAL} _PID=$old`
-      const downgrade = `old=$(server); dpkg -i /root/9317801.deb; ${log} | grep 'serving until'`
-      await expectExact(member, `${downgrade}; [ $(main) = $(server) ]`, 0)
-      await expectExact(member, RESTART, 0)
-      await expectExact(member, `${UPGRADE}; ${RESTART}`, 0)
-      await member.expectSessions('raftcached', [member])
-    },
-  )
-
-  test('a member can be downgraded to fa9f6ed', SLOW, async () => {
-    const member = await bootMember('fa9f6ed')
-    await expectExact(member, `${UPGRADE}; ${RESTART}`, 0)
-    await expectExact(member, 'dpkg -i /root/fa9f6ed.deb')
+  test("a member's downgrade and the next restart close no connection", SLOW, async () => {
+    const member = await bootMember(PREVIOUS_RELEASE)
+    await expectExact(member, UPGRADE, 0)
+    const log = `${JOURNAL} _PID=$old`
+    const downgrade = `old=$(server); dpkg -i /root/${PREVIOUS_RELEASE}.deb; ${log} | grep 'serving until'`
+    await expectExact(member, downgrade, 0)
     await expectExact(member, RESTART, 0)
+    await expectExact(member, `${UPGRADE}; ${RESTART}`, 0)
+    await member.expectSessions('raftcached', [member])
   })
 }

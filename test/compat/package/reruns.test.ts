@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Overview } from '../../../src/admin/overview.ts'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
+import { PREVIOUS_RELEASE } from './build.ts'
 import { canBootWith } from './debian.ts'
 import { type FleetMachine, formFleet, useFleet } from './fleet.ts'
 
@@ -14,7 +15,7 @@ const UPGRADE = 'dpkg -i /root/raftcached_*.deb'
 if (HAS_LONG_TESTS) describe.skipIf(!canBootWith('systemd-nspawn'))('Debian machines', defineTests)
 
 function defineTests() {
-  const boot = useFleet(['a38a0b3', '4312e6b'])
+  const boot = useFleet(['a38a0b3', PREVIOUS_RELEASE])
 
   test('a second takeover adds a prefix, unless config has removed that prefix', SLOW, async () => {
     const machine = await boot()
@@ -173,18 +174,26 @@ function defineTests() {
     },
   )
 
-  test('servers of a38a0b3 are upgraded, join, leave and are undone', SLOW, async () => {
-    const machines = await Promise.all([boot('a38a0b3'), boot('a38a0b3')])
-    const [first, second] = machines
-    for (const machine of machines) await machine.run(`raftcached takeover --yes; ${UPGRADE}`)
-    await second.joinTo(first)
-    expect(await second.run('raftcached leave')).toContain('The cluster has 1 machine')
-    await first.run(UNDO)
-    await first.expectSessions('memcached', machines)
-  })
+  test(
+    'machines with the settings and data of a38a0b3 join, leave and are undone',
+    SLOW,
+    async () => {
+      const machines = await Promise.all([boot('a38a0b3'), boot('a38a0b3')])
+      const [first, second] = machines
+      for (const machine of machines) await machine.run(`raftcached takeover --yes; ${UPGRADE}`)
+      await second.joinTo(first)
+      expect(await second.run('raftcached leave')).toContain('The cluster has 1 machine')
+      await first.run(UNDO)
+      await first.expectSessions('memcached', machines)
+    },
+  )
 
-  test('members of 4312e6b are upgraded, leave and are undone', SLOW, async () => {
-    const machines = await Promise.all([boot('4312e6b'), boot('4312e6b'), boot('4312e6b')])
+  test('members of the previous release are upgraded, leave and are undone', SLOW, async () => {
+    const machines = await Promise.all([
+      boot(PREVIOUS_RELEASE),
+      boot(PREVIOUS_RELEASE),
+      boot(PREVIOUS_RELEASE),
+    ])
     const [first, second, third] = machines
     await formFleet(first, second, third)
     for (const machine of machines) {
