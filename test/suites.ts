@@ -102,7 +102,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'integration/io/stand-in',
   ],
   applications: ['compat/clients/proxy', 'compat/page/single-server'],
-  releases: ['compat/release/data', 'compat/release/fa9f6ed'],
+  releases: ['compat/release/data'],
   procedures: [
     'simulation/procedures/host-contract',
     'simulation/procedures/sweep',
@@ -163,6 +163,7 @@ export const ALONE_IF_LONG: readonly string[] = [
   'test/compat/package/',
   'test/compat/page/long-running.test.ts',
   'test/compat/page/secured.test.ts',
+  'test/compat/release/data.test.ts',
   'test/e2e/advice.test.ts',
   'test/e2e/config-lists.test.ts',
   'test/e2e/auth/random-cluster.test.ts',
@@ -179,6 +180,7 @@ export const ALONE_IF_LONG: readonly string[] = [
 export const NEEDS_BOTH_CORES: readonly string[] = [
   'test/compat/applications/applications.test.ts',
   'test/compat/outages/outages.test.ts',
+  'test/compat/release/data.test.ts',
   'test/e2e/http/store-node.test.ts',
   'test/e2e/resharding.test.ts',
 ]

@@ -1,9 +1,9 @@
 /** Clusters of two shards: backups, what is restored from them, lists of keys, and a recovery. */
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
-import { releaseFile } from '../compat/release/files.ts'
+import { unzipRelease } from '../compat/release/files.ts'
 import { LOOPBACK, type ServerProcess, TestCluster } from '../support/cluster.ts'
 import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
@@ -164,7 +164,8 @@ longTest('lists fail while a shard is lost, and the shard recovers from one surv
 })
 
 test('a backup of the release is resharded', async () => {
-  const backup = releaseFile('backup.keystore')
+  const backup = join(directory, 'backup.keystore')
+  writeFileSync(backup, unzipRelease('e9968e6/backup.keystore.gz'))
   await run('store', 'restore', backup, '--data', 'x', '--data', 'y')
   const itemsIn = async (path: string) => linesOf(await run('store', 'keystore', '--full', path))
   const [x, y] = [await itemsIn('x'), await itemsIn('y')]

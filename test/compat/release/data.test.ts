@@ -1,75 +1,116 @@
-/** Data of the release, whose servers were all killed, and a backup of it: they open, and hold the same items. */
-import { readFileSync, renameSync } from 'node:fs'
+/** The data and the backup of every release open whole. */
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
-import { TestCluster } from '../../support/cluster.ts'
+import { describe, expect, test } from 'vitest'
+import type { ShardListing } from '../../../bin/store/shards/table.ts'
+import { canRunPages } from '../../support/docs/transcripts.ts'
 import { eventually } from '../../support/eventually.ts'
-import { stopAfterTest } from '../../support/fixtures.ts'
-import { command, linesOf, readRelease, releaseFile, run } from './files.ts'
+import { HAS_LONG_TESTS } from '../../support/long.ts'
+import { linesOf, releaseFile, run, unzipRelease } from './files.ts'
+import { RELEASES, type StoredStore } from './releases.ts'
+import { Sandbox } from './sandbox.ts'
 
-const ITEMS = linesOf(readRelease('items.jsonl'))
-const CLUSTER_ID = '50bdc65a44beebaf'
-/** As they were named by their ports, which are others here. */
-const SERVERS = ['srv-19701', 'srv-19702', 'srv-19703']
-const BALANCER = 'lb-19721'
+const TEST_MS = 300_000
+const START_MS = 90_000
+/** A migrated key keeps its remaining lifetime, so its expiry may shift by a moment. */
+const FAR_EXPIRY = /(2099-12-31T23:59:5|2100-01-01T00:00:0)[\d.]*Z/g
 
-/** For a busy machine: each test starts a dozen processes and more. */
-const TEST_MS = 180_000
-
-async function exported({ directory, lbcport }: TestCluster): Promise<string[]> {
-  const path = join(directory, 'items.jsonl')
-  await command('client', 'export', path, '--force', '--lbport', String(lbcport))
-  const laterFields = /,"keyBase64":"[^"]*"|,"transient":true/g
-  return linesOf(readFileSync(path, 'utf8').replace(laterFields, ''))
+async function unpack(release: string): Promise<Sandbox> {
+  const sandbox = await Sandbox.create()
+  await run('tar', ['-xzf', releaseFile(`${release}/data.tar.gz`), '-C', sandbox.directory])
+  return sandbox
 }
 
-test(
-  'servers and load balancer open their old data, also after another kill',
-  async () => {
-    const cluster = stopAfterTest(await TestCluster.prepare(SERVERS.length))
-    const { directory, servers } = cluster
-    await run('tar', ['-xzf', releaseFile('data.tar.gz'), '-C', directory])
-    renameSync(join(directory, 'data', BALANCER), join(directory, 'lb'))
-    for (const [at, server] of servers.entries()) {
-      renameSync(join(directory, 'data', SERVERS[at] ?? ''), server.directory)
+/** Unpacked files are a copy, whose server would otherwise wait until every voter has confirmed it. */
+async function confirmMove(sandbox: Sandbox, commands: readonly string[]): Promise<void> {
+  for (const command of commands.filter((each) => !each.startsWith('addlb')))
+    await sandbox.run(`moved ${/--data (\S+)/.exec(command)?.[1]}`)
+}
+
+/** The lines of an export, in a form that does not depend on the version. */
+function itemsIn(text: string, laterFields: readonly string[] = []): string[] {
+  const items = linesOf(text.replace(FAR_EXPIRY, '2100')).map((line) => {
+    const fields = Object.entries(JSON.parse(line)).filter(([name]) => !laterFields.includes(name))
+    return JSON.stringify(fields.sort())
+  })
+  return items.sort()
+}
+
+async function awaitService(sandbox: Sandbox, { access, shardCount }: StoredStore): Promise<void> {
+  const isServing = async (): Promise<boolean> => {
+    const listing = await sandbox.run(`shards --json ${access}`)
+    const { whyNoLeader, moving, shards }: ShardListing = JSON.parse(listing)
+    const haveKeys = shards.every(({ ranges }) => ranges.length > 0)
+    const isResharded = moving === null && shards.length === (shardCount ?? shards.length)
+    return whyNoLeader === null && haveKeys && isResharded
+  }
+  await eventually('a leader for every key', isServing, START_MS)
+}
+
+describe.skipIf(!canRunPages())('stored data', { timeout: TEST_MS }, () => {
+  describe.each(Object.entries(RELEASES))('%s', (release, { stores, ...facts }) => {
+    const stored = (name: string): string => unzipRelease(`${release}/${name}.gz`).toString()
+
+    async function expectItems(sandbox: Sandbox, store: StoredStore): Promise<void> {
+      await awaitService(sandbox, store)
+      await sandbox.run(`client export export.jsonl --force ${store.access}`)
+      const exported = readFileSync(join(sandbox.directory, 'export.jsonl'), 'utf8')
+      expect(itemsIn(exported, facts.laterFields)).toEqual(itemsIn(stored(`${store.name}.jsonl`)))
     }
-    cluster.startBalancer()
-    // No server has told it which cluster this is.
-    const status = await eventually('the load balancer', () => cluster.status())
-    expect(status).toMatchObject({ cluster: CLUSTER_ID, members: [] })
-    for (const server of servers) cluster.startServer(server)
-    await cluster.ready()
-    expect(await exported(cluster)).toEqual(ITEMS)
 
-    await cluster.killAll()
-    cluster.startBalancer()
-    for (const server of servers) cluster.startServer(server)
-    await cluster.ready()
-    expect(await exported(cluster)).toEqual(ITEMS)
-    expect((await cluster.status()).cluster).toBe(CLUSTER_ID)
-  },
-  TEST_MS,
-)
+    // Resharding takes both cores.
+    const chosen = stores.filter(({ shardCount }) => HAS_LONG_TESTS || !shardCount)
 
-test(
-  'the backup is complete, readable, and restores to a new cluster',
-  async () => {
-    const backup = releaseFile('backup.keystore')
-    expect(await command('store', 'verify', backup)).toMatch(/: 309 items, .*\nall is well\n$/)
+    test.each(chosen)(
+      '$name opens, also with a spare server down, and after another kill',
+      async (store) => {
+        const { commands, access, hasSpare, settings = [] } = store
+        const sandbox = await unpack(release)
+        if (hasSpare) await confirmMove(sandbox, commands)
+        for (const command of hasSpare ? commands.slice(0, -1) : commands) sandbox.start(command)
+        await expectItems(sandbox, store)
 
-    const dump = linesOf(await command('store', 'keystore', backup))
-    expect(dump).toHaveLength(ITEMS.length)
-    const texts = ITEMS.map((line) => JSON.parse(line)).filter(({ value }) => value !== undefined)
-    expect(dump).toEqual(expect.arrayContaining(texts.map(({ key, value }) => `${key} ${value}`)))
+        await sandbox.killAll()
+        for (const command of commands) sandbox.start(command)
+        await expectItems(sandbox, store)
+        await sandbox.run(`status --wait --timeout ${START_MS} ${access}`)
+        const config = await sandbox.run(`config ${access}`)
+        for (const line of settings) expect(`\n${config}`).toContain(`\n${line}`)
+      },
+    )
 
-    const cluster = stopAfterTest(await TestCluster.prepare(2))
-    const [first] = cluster.servers
-    if (!first) throw new Error('no server')
-    await command('store', 'restore', backup, '--data', first.directory)
-    cluster.startBalancer()
-    for (const server of cluster.servers) cluster.startServer(server)
-    await cluster.ready()
-    expect(await exported(cluster)).toEqual(ITEMS)
-  },
-  TEST_MS,
-)
+    test('the backup is intact, and restores with all of its items', async () => {
+      const sandbox = await Sandbox.create()
+      const backup = unzipRelease(`${release}/backup.keystore.gz`)
+      writeFileSync(join(sandbox.directory, 'backup.keystore'), backup)
+      expect(await sandbox.run('verify backup.keystore')).toMatch(/\nall is well\n$/)
+      await sandbox.run('restore backup.keystore --data restored')
+      if (facts.hasBackupList) {
+        const listed = await sandbox.run('keystore restored')
+        return expect(linesOf(listed)).toEqual(linesOf(stored('backup.txt')))
+      }
+      const { name } = stores[0] as StoredStore
+      sandbox.start('serve -p 11211 --data restored')
+      await expectItems(sandbox, { name, commands: [], access: '--server 127.0.0.1:11211' })
+    })
+  })
+
+  test('a load balancer of e9968e6 knows its cluster before a server has registered', async () => {
+    const sandbox = await unpack('e9968e6')
+    sandbox.start('addlb --data data/lb-19721')
+    // Without a leader, the command fails after it has printed the status.
+    const printed = () => sandbox.run('status --json').catch(({ stdout }) => stdout)
+    const status = JSON.parse(await eventually('the load balancer', printed, START_MS))
+    expect(status).toMatchObject({ cluster: '50bdc65a44beebaf', members: [] })
+  })
+
+  test('a member of ceb7893 that was recovered by mistake refuses to start', async () => {
+    const sandbox = await unpack('ceb7893')
+    const command =
+      'serve -p 11214 -m 2 --data member4 --cluster cluster.token --sip 127.0.0.1 --sport 6004'
+    await expect(sandbox.run(command)).rejects.toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('recover'),
+    })
+  })
+})

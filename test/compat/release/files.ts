@@ -5,18 +5,12 @@ import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { gunzipSync } from 'node:zlib'
 import { ROOT } from '../../support/root.ts'
-import { runCli } from '../../support/run-cli.ts'
 
 export { ROOT }
 
 const DIRECTORY = join(ROOT, 'test', 'testdata', 'release')
 
 export const run = promisify(execFile)
-
-/** @returns the standard output. */
-export async function command(name: 'store' | 'client', ...args: string[]): Promise<string> {
-  return (await runCli(name, args)).stdout
-}
 
 export function releaseFile(name: string): string {
   return resolve(DIRECTORY, name)

@@ -1,5 +1,5 @@
 /**
- * Every flag and variable in the help of the release 4312e6b resolves to the same value as there.
+ * Every flag and variable in the help of the newest release resolves to the same value as there.
  *
  * options.jsonl has one line for each entry of that help, with what the release made of sample
  * values. To record the file again, set RECORD_FROM to a built checkout of the release.
@@ -14,8 +14,20 @@ import { parseServeOptions } from '../../../src/options/parser.ts'
 import { defaultsOf, optionsOf } from '../../../src/options/table.ts'
 import { ROOT } from '../../support/root.ts'
 
-const FILE = join(ROOT, 'test/testdata/release/4312e6b/options.jsonl')
-const VALUES = ['0', '3', '770', '70000', '2m', 'a:1', 'A:1,[::1]:2', '/a', 'modern']
+const FILE = join(ROOT, 'test/testdata/release/manual/options.jsonl')
+const VALUES = [
+  '0',
+  '3',
+  '770',
+  '70000',
+  '2m',
+  'a:1',
+  'A:1,[::1]:2',
+  '/a',
+  'modern',
+  '{hex:32}',
+  'a,b,c',
+]
 const SWITCH_WORDS = ['1', 'Yes', '0', 'off']
 const REQUIRED: Record<string, Record<string, string>> = {
   'store node': { SOCKET_ADDRESS: 'a:8080', VIEW: 'a:8080' },
@@ -101,7 +113,9 @@ async function record(checkout: string) {
           entry,
           [names[0] as string, text].filter(Boolean),
         )
-      for (const text of variable ? ['', ...(placeholder ? values : SWITCH_WORDS)] : [])
+      // 0.9.0 skips a few invalid variables with a warning, which its manual does not promise.
+      const valid = values.filter((text) => entry.byFlag[text] !== undefined)
+      for (const text of variable ? ['', ...(placeholder ? valid : SWITCH_WORDS)] : [])
         entry.byVariable[text] = await resolved(released, entry, [], { [variable as string]: text })
       lines.push(`${JSON.stringify(entry)}\n`)
     }

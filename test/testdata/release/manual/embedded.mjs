@@ -1,4 +1,4 @@
-// Library calls that are new in the release 5ed72ac. Usage: node program.mjs CHECKOUT; the output stays equal to program.txt.
+// node embedded.mjs CHECKOUT: the embedded server, and cache mode in the library.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'

@@ -1,4 +1,4 @@
-/** Runs a release's `try.sh`. Its token names the default ports, so it gets a network of its own. */
+/** Runs a script of the fixtures. It uses the default ports, so it gets a network of its own. */
 import { delimiter, dirname } from 'node:path'
 import { onTestFailed } from 'vitest'
 import { testDirectory } from '../../support/directories.ts'
@@ -6,7 +6,7 @@ import { NAMESPACES } from '../../support/docs/transcripts.ts'
 import { withoutWaitingLines } from '../../support/waiting-lines.ts'
 import { ROOT, releaseFile, run } from './files.ts'
 
-export const TRY_MS = 180_000
+export const SCRIPT_MS = 300_000
 /**
  * Commands look in /run for the host's service, so that is hidden. The script splits commands at
  * spaces, which the project's path may contain. It ends by removing its directory, so `rm` first
@@ -17,20 +17,21 @@ const SCRIPT = `
   exec 9>&2
   rm() { tail -n 40 ./*.log >&9 2>/dev/null; command rm "$@"; }
   export -f rm
-  bash "$1" checkout 2>&1 || echo failed`
+  bash "$1" checkout "\${@:2}" 2>&1 || echo failed`
 
 /**
- * @param release A directory of test/testdata/release, or an absolute path.
+ * @param script A path in test/testdata/release, or an absolute path.
+ * @param more The arguments after the checkout.
  * @returns the script's output.
  */
-export async function tryRelease(release: string): Promise<string> {
+export async function runScript(script: string, ...more: string[]): Promise<string> {
   const directory = testDirectory()
   const PATH = [dirname(process.execPath), process.env.PATH].join(delimiter)
-  const args = [...NAMESPACES, 'bash', '-c', SCRIPT, 'bash', releaseFile(`${release}/try.sh`)]
+  const args = [...NAMESPACES, 'bash', '-c', SCRIPT, 'bash', releaseFile(script), ...more]
   const { stdout, stderr } = await run('unshare', args, {
     cwd: directory,
     env: { PATH, ROOT, HOME: directory, TMPDIR: directory },
-    timeout: TRY_MS,
+    timeout: SCRIPT_MS,
     killSignal: 'SIGKILL',
   })
   onTestFailed(() => console.error(stderr))
