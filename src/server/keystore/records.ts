@@ -30,6 +30,8 @@ const DEAD = 2 ** 30
 export const LENGTH_MASK = 2 ** MILLISECONDS_SHIFT - 1
 
 export interface ArenaSegment {
+  /** Segments and large records are numbered together, from 1, in the order of their creation. */
+  readonly serial: number
   readonly bytes: Buffer
   /** The same memory as `bytes`, as are `doubles` and `view`. */
   readonly words: Uint32Array
@@ -48,16 +50,18 @@ export interface ArenaSegment {
 
 /** A record whose value has its own buffer. */
 export interface Large {
+  readonly serial: number
   readonly key: string
   readonly item: KeystoreItem
   isFetched: boolean
   use: ItemUse
 }
 
-export function emptySegment(words: Uint32Array): ArenaSegment {
+export function emptySegment(serial: number, words: Uint32Array): ArenaSegment {
   const { buffer, byteOffset, byteLength } = words
   const bytes = Buffer.from(buffer, byteOffset, byteLength)
   return {
+    serial,
     bytes,
     words,
     doubles: new Float64Array(buffer, byteOffset, words.length / 2),

@@ -179,3 +179,26 @@ test.each([1, 2, 3, 4])('random operations agree with a Map, with seed %i', (see
   const sizes = Array.from(model, ([key, { bytes }]) => itemBytes(key.length, bytes))
   expect(store.bytes).toBe(sizes.reduce((sum, each) => sum + each, 0))
 })
+
+test('a further flush examines only the records that were written since the last', () => {
+  const store = new ItemStore()
+  keep(store, 'session')
+  for (let at = 0; at < 20_000; at++) set(store, `session${at}`)
+  set(store, 'page')
+  store.flush()
+  while (store.reclaim());
+  for (let round = 0; round < 3; round++) {
+    set(store, 'page')
+    set(store, 'large', 200_000)
+    store.flush()
+    expect(store.reclaim()).toBe(false)
+  }
+})
+
+test('a further flush reclaims the item that has replaced an old lock', () => {
+  const store = flushed()
+  while (store.reclaim());
+  set(store, 'lock')
+  store.flush()
+  expect(keysInView(store)).toEqual(['session'])
+})
