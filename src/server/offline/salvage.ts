@@ -107,6 +107,7 @@ async function salvageKeystore(
   } catch (error) {
     if (!(error instanceof KeystoreCorruptError)) throw error
     items.clear()
+    items.setEviction(undefined)
   }
   const machine = new StateMachine(items)
   if (!header) return { machine, lostCount: 0, hasSessions: true }

@@ -339,6 +339,7 @@ async function loadFile(
         : `${error.message}; its items will be recovered from the log or from another server`,
     )
     items.clear()
+    items.setEviction(undefined)
     return { machine: new StateMachine(items), header: null, bytes: 0 }
   }
 }
@@ -369,6 +370,7 @@ export async function loadKeystore(
   let bytes = 0
   const onHeader = ({ config }: KeystoreHeader, count: number, fileBytes: number): void => {
     bytes = fileBytes
+    items.expectEviction(config.eviction)
     if (!config.shard && !isWanted && fileBytes <= limitBytes) items.expect(count)
   }
   const onRecord = (record: ItemRecord): void => {
@@ -387,6 +389,7 @@ export async function loadKeystore(
     throw new Error(`${path} belongs to cluster ${header.clusterId}`)
   }
   machine.restore(header)
+  items.countEvictable() // a small store needs only this step
   // Sessions are parsed only after the checksum has been verified.
   for (const [id, text] of sessions) machine.sessions.restore(id, text)
   return { machine, header, bytes }

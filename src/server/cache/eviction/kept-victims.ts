@@ -63,7 +63,7 @@ export class KeptVictims {
 
   #sample(isEligible: (candidate: EvictionCandidate) => boolean): EvictionCandidate[] {
     const { items } = this.#options.state.machine
-    const meanBytes = items.keptBytes / (items.count - (items.evictable?.policy.count ?? 0))
+    const meanBytes = items.keptBytes / (items.count - (items.evictable?.count ?? 0))
     const sample: EvictionCandidate[] = []
     let bytes = 0
     for (const range of hashSteps(items.indexedCount, SAMPLE_SIZE.least, this.#nextHash)) {
