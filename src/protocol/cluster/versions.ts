@@ -21,4 +21,6 @@ export const UPGRADE_ADVICE = `either upgrade every server and load balancer to 
 export const SINCE = {
   /** The forms `{uuid}`, those of the alphabet `digits`, and those with a range of lengths. */
   variableForms: 19,
+  /** A server repeats a flush that the leader has refused because it counts its items. */
+  repeatedFlushes: 19,
 } as const

@@ -19,6 +19,9 @@ export function isUnaware(outcome: WriteOutcome): boolean {
   return outcome.kind === 'notStored' && outcome.why === WHY_UNAWARE
 }
 
+/** The sender repeats the flush. Only the text is sent, so it must not change. */
+export const WHY_COUNTING = 'the items are being counted after a change of the lists: flush again'
+
 /** The key has migrated: retry on its new shard. Clients see this only if the retry times out. */
 export const MOVED_OUTCOME: WriteOutcome = {
   kind: 'notStored',

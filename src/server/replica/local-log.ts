@@ -24,6 +24,7 @@ import type { SnapshotExchange } from '../snapshots/snapshot-exchange.ts'
 import type { ForwardServer } from '../write/forward-server.ts'
 import type { Forwarder } from '../write/forwarder.ts'
 import type { Proposals } from '../write/proposals.ts'
+import { ApplyQueue } from './apply-queue.ts'
 
 export interface LocalLogOptions {
   readonly io: Io
@@ -57,6 +58,7 @@ export class LocalLog {
   /** The index of the last entry passed to the log, and the highest such index so far. */
   writtenIndex: number
   #highestIndex: number
+  readonly #queue = new ApplyQueue()
 
   constructor(options: LocalLogOptions) {
     this.#options = options
@@ -84,15 +86,20 @@ export class LocalLog {
     wake()
   }
 
+  /** Applies these entries after those that wait. Call it in each turn, even with none. */
   apply(entries: readonly LogEntry[]): void {
-    const { clock, state, keystore, snapshots, proposals, metrics } = this.#options
-    if (snapshots.isLoading) return // the snapshot covers them
-    for (const entry of entries) {
+    const { clock, raft, state, keystore, snapshots, proposals, metrics, wake } = this.#options
+    const queue = this.#queue
+    if (snapshots.isLoading) return queue.clear() // the snapshot covers them
+    if (entries.length === 0 && !queue.first) return
+    const { machine } = state
+    for (const entry of queue.take(entries, machine, raft.role !== 'leader')) {
       keystore.grownBytes += entry.bytes
       metrics.at(clock.monotonicMs())
-      proposals.apply(state.machine, entry)
+      proposals.apply(machine, entry)
     }
-    if (entries.length === 0) return
+    // During a count, its steps schedule the turns.
+    if (queue.first && !machine.items.lacksTotals) wake()
     this.#markCompleted()
     keystore.paceLog()
     keystore.beginIfDue()
@@ -163,6 +170,7 @@ export class LocalLog {
     const { raft, logMemory, snapshots, isDrained } = this.#options
     if (snapshots.received || !isDrained?.()) return
     const { tailFirst, lastIndex } = raft.log
-    logMemory.release(tailFirst, Math.max(lastIndex, this.#highestIndex))
+    const firstIndex = Math.min(tailFirst, this.#queue.first?.index ?? tailFirst)
+    logMemory.release(firstIndex, Math.max(lastIndex, this.#highestIndex))
   }
 }

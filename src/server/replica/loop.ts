@@ -237,6 +237,7 @@ export class ReplicaLoop {
     const { orphans, staleCache, maintenance, tick } = this.#options
     tick()
     orphans.update()
+    localLog.apply([])
     const tickMs = this.#nowMs
     openRequests.expire(tickMs)
     maintenance.runDue(tickMs, localLog.writtenIndex)

@@ -19,9 +19,11 @@ import {
   nextHashIn,
   versionInReply,
 } from '../../protocol/commands/flush-lines.ts'
+import { EVICT_ALL } from '../../protocol/commands/refused-sets.ts'
 import { isOnceAt, readOnce } from '../../protocol/commands/session-lines.ts'
 import { FLUSH_IS_RUNNING } from '../../protocol/memcached/error-replies.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
+import { WHY_COUNTING } from '../peers/refusals.ts'
 import type { Replica } from '../replica/replica.ts'
 import { ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
 
@@ -94,12 +96,16 @@ export class CacheFlushes {
     const { io, write, hasShards } = this.#options
     const once = isOnceAt(command, 0) ? readOnce(command, 0) : null
     const isOfAll = isFlushOfAll(command)
-    if (!isOfAll && this.#mustCount && this.#nowMs < sinceMs + COUNT_MS_MAX) {
-      if (once && this.#nowMs >= sinceMs + ATTEMPT_MS) return waiter.done(STILL_RUNNING)
-      const copy = Buffer.from(command)
-      return void io.timers.after(RETRY_MS, () => this.flush(copy, waiter, sinceMs))
+    const mayWait = this.#nowMs < sinceMs + COUNT_MS_MAX
+    const copy = Buffer.from(command)
+    const wait = (): void => {
+      if (once && this.#nowMs >= sinceMs + ATTEMPT_MS) waiter.done(STILL_RUNNING)
+      else io.timers.after(RETRY_MS, () => this.flush(copy, waiter, sinceMs))
     }
+    // A volatile cache passes a flush on to the log as `EVICT_ALL`, also outside cache mode.
+    if (mayWait && !isOfAll && this.#needsCount(EVICT_ALL) && !hasShards()) return wait()
     const onLogged = (outcome: WriteOutcome): void => {
+      if (mayWait && outcome.kind === 'notStored' && outcome.why === WHY_COUNTING) return wait()
       if (outcome.kind !== 'applied') return waiter.done(outcome)
       const { reply } = outcome
       // Shard 0 may have flushed before it knew of the other shards.
@@ -121,7 +127,8 @@ export class CacheFlushes {
     const name = `${replica.raft.term} ${dueMs}`
     if (name === this.#delayed || this.#nowMs < this.#retryAtMs) return
     if (replica.machine.flushesAtOnce) {
-      if (!this.#mustCount && replica.proposeInternal(flushedLine(dueMs), 1)) this.#delayed = name
+      const line = flushedLine(dueMs)
+      if (!this.#needsCount(line) && replica.proposeInternal(line, 1)) this.#delayed = name
       return
     }
     this.#delayed = name
@@ -137,10 +144,9 @@ export class CacheFlushes {
     })
   }
 
-  /** After a change of the lists, a flush would first count the remaining items in one long step. */
-  get #mustCount(): boolean {
-    const machine = this.#options.replica()?.machine
-    return machine?.flushesAtOnce === true && machine.items.evictable?.isCounting === true
+  #needsCount(command: Buffer): boolean {
+    const replica = this.#options.replica()
+    return replica?.machine.needsCount(command, replica.raft.config) === true
   }
 
   /** @param number Identifies a numbered flush. */

@@ -23,16 +23,22 @@ export class Replay {
   }
 
   /**
-   * @param shouldStop Is asked after each entry.
+   * @param shouldStop Is asked after each entry, and after each step of a count that a flush needs.
    * @returns false if `shouldStop` has ended the work, which another call continues.
    */
   applyTo(commitIndex: number, shouldStop?: () => boolean): boolean {
     let count = 0
     let isStopped = false
     for (const entry of this.#entries) {
-      if (isStopped || entry.index > commitIndex) break
+      if (entry.index > commitIndex) break
+      const isNext = entry.index === this.#machine.appliedIndex + 1
+      while (isNext && !isStopped && this.#machine.mustCountBefore(entry)) {
+        this.#machine.items.countEvictable()
+        isStopped = shouldStop?.() ?? false
+      }
+      if (isStopped) break
       count++
-      if (entry.index !== this.#machine.appliedIndex + 1) continue
+      if (!isNext) continue
       this.#machine.apply(entry)
       this.#onApplied?.(entry)
       this.grownBytes += entry.bytes

@@ -44,6 +44,7 @@ import {
   lackOutcome,
   MOVED_OUTCOME,
   NOTHING_TO_EVICT,
+  WHY_COUNTING,
   WHY_RECOVERING,
   WHY_UNAWARE,
   whyNotOpen,
@@ -236,6 +237,8 @@ export class Proposer {
       return why === null ? command : { kind: 'notStored', why }
     }
     if (isOnceAt(command, 0)) return this.#prepareOnce(command, isForwarded, epoch)
+    // A flush that waited here would delay the other writes of its server.
+    if (this.#isFlushEarly(command)) return { kind: 'notStored', why: WHY_COUNTING }
     const { shard } = this.#raft.config
     if (shard) {
       const hash = hashOfCommand(command)
@@ -255,6 +258,12 @@ export class Proposer {
     return this.#raft.isTransferringLeadership
       ? timed
       : (this.#lackFor(timed, isForwarded) ?? timed)
+  }
+
+  #isFlushEarly(command: Buffer): boolean {
+    const { config } = this.#raft
+    if (!this.#options.state.machine.needsCount(command, config)) return false
+    return hasVerb(command, 'flush_all') && configProtocol(config) >= SINCE.repeatedFlushes
   }
 
   /** Prepares an idempotent write. A duplicate of an applied write needs no space. */
