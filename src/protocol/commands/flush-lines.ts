@@ -4,7 +4,7 @@
  *     flush_all <exptime> all\r\n                removes all items, as without cache mode
  *     flush_range <first> <last> <version>\r\n   removes the evictable items at the range's start
  *     flushed <time>\r\n                         ends the delayed flush that began at this time
- *                                                (without steps, it also removes the items)
+ *                                                (in protocol 18 without shards, it also removes the items)
  *
  * The shard that owns `first` applies a `flush_range`, and replies with the hash to continue at.
  * It refuses the command if its eviction settings are older than `version`.

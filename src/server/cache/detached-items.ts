@@ -11,7 +11,6 @@ import { EVICT_ALL, refusedSet } from '../../protocol/commands/refused-sets.ts'
 import { withoutNumber } from '../../protocol/commands/session-lines.ts'
 import { hasVerb } from '../../protocol/commands/table.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
-import { isExpired } from '../keystore/expiry.ts'
 import { BUCKETS } from '../keystore/expiry-bounds.ts'
 import { rejectionOf } from '../keystore/rejections.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -53,9 +52,9 @@ export class DetachedItems {
   }
 
   expire(timeMs: number): void {
-    const { items, flushAtMs, cache } = this.#state.machine
-    if (isExpired(flushAtMs, timeMs) || isExpired(cache.flushAtMs, timeMs)) items.evictAll()
-    items.sweepBuckets(0, BUCKETS, timeMs)
+    const { machine } = this.#state
+    if (machine.isFlushDue(timeMs)) machine.items.evictAll()
+    machine.items.sweepBuckets(0, BUCKETS, timeMs)
   }
 
   /** Returns the commands that repeat the removals in the log. */

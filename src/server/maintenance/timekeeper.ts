@@ -48,7 +48,9 @@ export class Timekeeper {
     const { machine } = state
     const { logTimeMs } = raft
     const ageMs = logTimeMs - raft.log.lastTimeMs
-    if (ageMs < DUE_MS || !machine.hasExpiring || snapshots.isLoading) return
+    const isFlushUnlogged =
+      machine.isFlushDue(logTimeMs) && !machine.isFlushDue(raft.log.lastTimeMs)
+    if ((ageMs < DUE_MS && !isFlushUnlogged) || !machine.hasExpiring || snapshots.isLoading) return
     // Followers ask too, because the search corrects the bounds that their reads consult.
     const isDue = machine.isAnyDue(logTimeMs)
     if (raft.role !== 'leader' || this.#options.files.loss !== null) return

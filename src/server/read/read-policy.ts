@@ -71,7 +71,7 @@ export interface ReadFacts {
   volatileItemsFor(key: string): Items | null
   /** The items on their way from a volatile cache to the log; null if there are none. */
   itemsInTransit(): Items | null
-  /** Whether a delayed flush has emptied a volatile cache, but not yet removed the logged evictable items. */
+  /** Whether a delayed flush is due, and the entry that removes the logged evictable items is not applied. */
   isCacheFlushPending(): boolean
   /** Whether no later leader can exist, because this leader is the only voter or holds a lease. */
   isOnlyLeader(): boolean
@@ -153,7 +153,7 @@ export class ReadPolicy {
     if (machine.appliedIndex === lastIndex) return true
     // Once the item has expired at the leader, a fill may replace it without a commit.
     if (found && isExpired(found.expiresAtMs, lastTimeMs)) return false
-    return !isExpired(machine.flushAtMs, lastTimeMs) && !unapplied.mayChange(key)
+    return !machine.isFlushDueFor(key, lastTimeMs) && !unapplied.mayChange(key)
   }
 
   // ---------------------------------------------------------------- one key
@@ -253,7 +253,7 @@ export class ReadPolicy {
     if (items === machine && !this.#mayBeOverdue(timeMs)) return false
     const found = items.find(key)
     if (!found) return false
-    return isExpired(found.expiresAtMs, timeMs) || isExpired(machine.flushAtMs, timeMs)
+    return isExpired(found.expiresAtMs, timeMs) || machine.isFlushDueFor(key, timeMs)
   }
 
   #mayBeOverdue(timeMs: number): boolean {

@@ -25,6 +25,7 @@ import {
 } from '../../protocol/cluster/settings.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
+import { isExpired } from '../keystore/expiry.ts'
 import type { FileWatch } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
 import type { DiskConditions } from '../members/disk-conditions.ts'
@@ -47,6 +48,11 @@ interface ConfigChange {
   readonly next: Config
   readonly logMessage: string
 }
+
+/** An idle server counts about three times as many items in a millisecond. */
+const COUNTED_PER_MS = 500
+/** Allows for the commit of new lists, with which their count begins. */
+const COMMIT_MS = 500
 
 export interface AdminOptions {
   readonly clock: Clock
@@ -71,6 +77,7 @@ export interface AdminOptions {
 export class Admin {
   /** null unless there is a volatile cache; see list-change.ts. */
   listChange: {
+    readonly flushAtMs: number
     conflictsWith(lists: EvictionLists): boolean
     prepare(lists: EvictionLists, commit: () => Changed): Changed | null
   } | null = null
@@ -196,6 +203,7 @@ export class Admin {
     if (!isCurrent && this.#options.files.loss === null) {
       const unprepared = this.listChange?.prepare(eviction, () => this.changeEviction(lists))
       if (unprepared) return unprepared
+      if (this.#isFlushNear) return { isDone: false, why: 'a delayed flush is about to begin' }
     }
     return this.#changeConfigTo({
       isCurrent,
@@ -203,6 +211,15 @@ export class Admin {
       next: { ...config, eviction },
       logMessage: `eviction set to ${describeLists(eviction)}`,
     })
+  }
+
+  /** A delayed flush cannot wait for the count that new lists need, so the lists wait for the flush. */
+  get #isFlushNear(): boolean {
+    const { raft, state } = this.#options
+    const { cache, items, flushesAtOnce } = state.machine
+    const countedAtMs = raft.logTimeMs + COMMIT_MS + items.indexedCount / COUNTED_PER_MS
+    const flushesAtMs = [cache.flushAtMs, this.listChange?.flushAtMs ?? 0]
+    return flushesAtOnce && flushesAtMs.some((atMs) => isExpired(atMs, countedAtMs))
   }
 
   /** Whether this shard has committed this version of the settings. */

@@ -191,7 +191,7 @@ export class UnchangedWrites {
     if (!isLeader && this.#options.forwarder.mayWrite(hash)) return false
     if (!item) return true
     const { logTimeMs, log } = raft
-    if (isExpired(item.expiresAtMs, logTimeMs) || isExpired(machine.flushAtMs, logTimeMs)) {
+    if (isExpired(item.expiresAtMs, logTimeMs) || machine.isFlushDueFor(key, logTimeMs)) {
       return false
     }
     // A follower may have applied a flush or an eviction that is committed.

@@ -72,6 +72,11 @@ export class ListChange {
     return this.#change !== null
   }
 
+  /** The log time of the cache's delayed flush, or 0. */
+  get flushAtMs(): number {
+    return this.#options.cache.flushAtMs
+  }
+
   /** Whether the writes of this key have to be logged, although it is still evictable. */
   claims(key: string): boolean {
     const change = this.#change

@@ -41,7 +41,8 @@ export function wireReads(
       const transit = attached.volatileCache?.transit
       return transit && !transit.isEmpty ? transit.machine : null
     },
-    isCacheFlushPending: () => attached.volatileCache?.isFlushPending === true,
+    isCacheFlushPending: () =>
+      state.machine.awaitsFlushed || attached.volatileCache?.isFlushPending === true,
     isOnlyLeader: () => isOnlyLeader(raft, clock),
     holdsLeaderLease: () => raft.holdsLease(clock.monotonicMs(), clock.wallMs()),
     holdsFollowerLease: () => raft.holdsFollowerLease(clock.monotonicMs(), clock.wallMs()),

@@ -35,7 +35,18 @@ test('its reply differs from that of a flush of all items, which other shards wo
   expect([...machine.items].map(([key]) => key)).toEqual(['kept'])
 })
 
-test('a delayed flush needs an entry of its own, which the holders of leases notice', () => {
+test('since protocol 19, a delayed flush precedes the first entry at its time', () => {
+  machine.configure({ ...machine.config, protocol: 19 }, machine.appliedIndex)
+  apply('flush_all 1\r\n')
+  const dueKeys = (afterMs: number) =>
+    ['page', 'kept'].filter((key) => machine.isFlushDueFor(key, START_MS + afterMs))
+  expect([dueKeys(999), dueKeys(1_000)]).toEqual([[], ['page']])
+  apply('set new 0 0 1\r\nv\r\n', 1_000)
+  apply(flushedLine(START_MS + 1_000), 2_000)
+  expect(Array.from(machine.items, ([key]) => key).sort()).toEqual(['kept', 'new'])
+})
+
+test('in protocol 18, a delayed flush needs an entry of its own', () => {
   apply('flush_all 1\r\n')
   apply('time\r\n', 2_000)
   expect(machine.look('page')).toBeDefined()

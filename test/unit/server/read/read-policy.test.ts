@@ -55,7 +55,8 @@ function policyOf(row: Row) {
     ...itemsNamed('applied'),
     appliedIndex: APPLIED,
     timeMs: 0,
-    flushAtMs: facts.flushAtMs,
+    isFlushDueFor: (_: string, timeMs: number) =>
+      facts.flushAtMs !== 0 && facts.flushAtMs <= timeMs,
     isCacheMode: facts.isCacheMode,
     items: { isEvictableKey: (key: string) => key !== 'session' },
     mayBeDue: isDue,
