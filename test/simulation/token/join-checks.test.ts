@@ -20,7 +20,7 @@ async function outcomeOfJoin({ cluster, machines }: ScriptedSite, io: Io): Promi
     users: undefined,
     attemptCount: 3,
   }).then(() => 'admitted', String)
-  await cluster.pass(10_000)
+  await cluster.pass(20_000)
   return checked
 }
 
@@ -48,15 +48,30 @@ test.each([
   expect(await outcomeOfJoin(site, { ...io, network })).toMatch(outcome)
 })
 
-test('a join does not blame only the firewall for a member that has just stopped', async () => {
+test.each([
+  ['a follower', 3],
+  ['the leader', 3],
+  ['the only member', 1],
+])('a join outlasts the restart of %s', async (who, count) => {
+  const site = new ScriptedSite()
+  await site.start(count)
+  const { cluster, machines, leader } = site
+  await cluster.pass(3_000)
+  const io = new Host(cluster.world, cluster.network, 'joiner').boot()
+  const member = machines.findLast((machine) => (machine === leader) === (who !== 'a follower'))
+  member?.kill(5_000)
+  expect(await outcomeOfJoin(site, io)).toBe('admitted')
+})
+
+test('a join fails if only the leader reaches a member', async () => {
   const site = new ScriptedSite()
   await site.start(3)
   const { cluster, machines, leader } = site
   await cluster.pass(3_000)
   const io = new Host(cluster.world, cluster.network, 'joiner').boot()
   const follower = machines.findLast((machine) => machine !== leader)
-  follower?.losePower({ contents: 'lose', names: 'lose' }, 20_000)
-  expect(await outcomeOfJoin(site, io)).toMatch(/try again if that member is restarting/)
+  cluster.network.cuts.add(`joiner>${follower?.host.name}`)
+  expect(await outcomeOfJoin(site, io)).toMatch(/answers the leader, but not this machine/)
 })
 
 test('a join to a cluster that is too old names both ways forward', async () => {

@@ -45,6 +45,8 @@ const FACTS_BYTES_MAX = 1024 * 1024
 const POLL_MS = 10
 /** A member may need this many checks to resolve the joiner's name. */
 const NAME_ATTEMPTS = 4
+/** The pause before a check is repeated, because a member may be restarting. */
+const REPEAT_MS = 1_000
 const SILENT: Logger = { info: () => {}, warn: () => {}, error: () => {} }
 
 export interface Joiner {
@@ -61,11 +63,13 @@ export interface Joiner {
   readonly protocol?: number | undefined
   /** The cluster ID of a member that returns with its data. It needs no leader, because its vote may be missing. */
   readonly returnsTo?: string | undefined
-  /** How often a member that answers only in part is tested. Once is enough for a caller that retries. */
+  /** How often a test that misses an answer is made. Once is enough for a caller that retries. */
   readonly attemptCount?: number
 }
 
 class BlockedError extends Error {}
+/** A member that the check needs has not answered, as during its restart. */
+class SilenceError extends Error {}
 
 /** A running member's answer, or why there was none. */
 type Answer = MemberFacts | Error
@@ -75,6 +79,18 @@ type Answer = MemberFacts | Error
  * @throws SettingError if this machine's settings do not fit; Error if it cannot reach the cluster.
  */
 export async function checkJoin(joiner: Joiner): Promise<MemberFacts> {
+  for (let left = joiner.attemptCount ?? 1; left > 1; left--) {
+    try {
+      return await checkCluster(joiner)
+    } catch (error) {
+      if (!(error instanceof SilenceError)) throw error
+    }
+    await sleep(joiner.io.timers, REPEAT_MS)
+  }
+  return checkCluster(joiner)
+}
+
+async function checkCluster(joiner: Joiner): Promise<MemberFacts> {
   const { io, token, keys, peer } = joiner
   const transport = new PeerTransport(io, SILENT, keys)
   const received = { count: 0 }
@@ -140,7 +156,7 @@ async function checkPatiently(
       if (left === 1 && faults.size === 1) throw error
     }
   }
-  throw new Error(
+  throw new SilenceError(
     `${to.host} answers only at times, and may be overloaded: try again when it is less busy`,
   )
 }
@@ -268,22 +284,22 @@ function judge(joiner: Joiner, answers: ReadonlyMap<string, Answer>): MemberFact
     )
   }
   if (ours.length === 0)
-    throw new Error(
+    throw new SilenceError(
       `no member answers at ${asked}: check that its server runs, and allow TCP and UDP on that port; if that server has left, run raftcached invite on a member for a current token`,
     )
   const leader = ours.find((facts) => facts.leader === facts.server)
   const fellow = ours.find(({ cluster }) => cluster === joiner.returnsTo)
   if (fellow && ours.every((facts) => facts.leader === null)) return fellow
   if (!leader)
-    throw new Error(
+    throw new SilenceError(
       'the cluster has no leader that this machine can reach: run raftcached status on a member',
     )
   const unreached = leader.members.find(
     ({ id }) => leader.running.includes(id) && !ours.some(({ server }) => server === id),
   )
   if (unreached && answers.has(addressText(peerAddressOf(unreached)))) {
-    throw new Error(
-      `the member at ${addressText(peerAddressOf(unreached))} has just answered the leader, but does not answer this machine: try again if that member is restarting, or allow TCP and UDP on that port`,
+    throw new SilenceError(
+      `the member at ${addressText(peerAddressOf(unreached))} answers the leader, but not this machine: allow TCP and UDP on that port`,
     )
   }
   if (leader.protocol > protocol)
