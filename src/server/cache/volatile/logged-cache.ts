@@ -32,6 +32,8 @@ export class LoggedCache {
       changed: ({ hash }) => {
         if (this.#changedHashes.size < CHANGED_MAX) this.#changedHashes.add(hash)
       },
+      flushed: () => {},
+      reclaimed: () => {},
       cleared: () => {},
     }
   }

@@ -156,6 +156,7 @@ test.each([1, 2, 3, 4])('random operations agree with a Map, with seed %i', (see
   const model = new Map<string, { bytes: number; marks: number }>()
   let kept = 'a'
   keep(store, kept)
+  store.observer = { changed() {}, flushed() {}, reclaimed() {}, cleared() {} }
   for (let step = 0; step < 30_000; step++) {
     const key = `${'abc'[below(3)]}${below(3_000)}`
     const kind = below(3_000)
@@ -165,7 +166,11 @@ test.each([1, 2, 3, 4])('random operations agree with a Map, with seed %i', (see
     } else if (kind < 6) {
       kept = 'abc'[below(3)] as string
       keep(store, kept)
-    } else if (kind < 8) store.shrink(step)
+    } else if (kind === 9 && step % 3 === 0) {
+      store.flushAll()
+      model.clear()
+    } else if (kind === 8) store.rerank()
+    else if (kind < 8) store.shrink(step)
     else if (kind < 300) expect(store.delete(key)).toBe(model.delete(key))
     else if (kind < 1_500) expect(store.find(key)?.valueBytes).toBe(model.get(key)?.bytes)
     else {

@@ -1,6 +1,7 @@
 /** The messages and limits of watches, on connections to a store that the test steps. */
-import { expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
+import type { ItemStore } from '../../../../src/server/keystore/item-store.ts'
 import { Shared } from '../../../../src/server/memcached/shared.ts'
 import { WATCH_LIMITS, Watches } from '../../../../src/server/watch/watches.ts'
 import { ManualTimers } from '../../../support/io/manual-timers.ts'
@@ -132,4 +133,57 @@ test('the numbers of watches and of expiring keys are limited', () => {
   for (const key of ['k1', 'k2']) set(key, 'v', 60)
   exchange()
   expect(exchange('', 250)).toEqual(busy(1))
+})
+
+describe.each([
+  ['the cache', (items: ItemStore) => void items.flush()],
+  ['a volatile cache, or all items', (items: ItemStore) => items.flushAll()],
+])('a flush of %s', (kind, flush) => {
+  function withCache() {
+    const run = setUp()
+    run.store.machine.items.setEviction({ evict: ['all'], keep: ['app:session'] })
+    return { ...run, flush: () => flush(run.store.machine.items) }
+  }
+
+  test('reaches only the watches of the keys that it removes, and sends no value', () => {
+    const { exchange, set, flush } = withCache()
+    set('app:page')
+    if (kind === 'the cache') set('app:session')
+    const targets = ['key=app:page', 'prefix=app:', 'key=app:session', 'prefix=app:s', 'prefix=x']
+    for (const [id, target] of targets.entries()) exchange(`follow ${id} ${target}`)
+    flush()
+    expect(exchange().sort()).toEqual(['DELETE 0 app:page', 'DELETE 1 app:page'])
+  })
+
+  test('that removes many watched keys causes one scan', () => {
+    const { exchange, set, flush } = withCache()
+    for (let id = 0; id < 100; id++) exchange(`follow ${id} prefix=page`)
+    for (let at = 0; at < 200; at++) set(`page${at}`)
+    exchange()
+    flush()
+    const verbs = exchange().map((line) => line.split(' ')[0])
+    expect(verbs).toEqual([...Array(100).fill('RESET'), ...Array(100).fill('SYNCED')])
+    set('page')
+    exchange()
+    flush()
+    expect(exchange()[0]).toBe('DELETE 0 page')
+  })
+})
+
+test('many watches send in steps', () => {
+  const { store, exchange, set } = setUp()
+  set('k')
+  exchange(Array.from({ length: 3_000 }, (_, id) => `follow ${id} key=k`).join('\r\n'))
+  const { machine } = store
+  const look = machine.look.bind(machine)
+  const looksByTurn: number[] = []
+  const reclaim = vi.spyOn(machine.items, 'reclaim')
+  machine.look = (key) => {
+    const turn = reclaim.mock.calls.length
+    looksByTurn[turn] = (looksByTurn[turn] ?? 0) + 1
+    return look(key)
+  }
+  store.apply('flush_all 0\r\n')
+  expect(exchange()).toHaveLength(3_000)
+  expect(looksByTurn.filter(Boolean)).toEqual([1_024, 1_024, 952])
 })
