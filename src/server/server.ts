@@ -556,9 +556,12 @@ export class Server {
     const drained = this.#relayServer?.drain()
     await this.#listening?.catch(() => {})
     await this.#clients.close()
-    await (this.#isOnlyAddress
-      ? this.#clients.linger(keepsConnections)
-      : this.#clients.serveReceived())
+    // A removed server could only answer with errors, while new clients wait for its successor.
+    if (!this.replica?.isRemoved) {
+      await (this.#isOnlyAddress
+        ? this.#clients.linger(keepsConnections)
+        : this.#clients.serveReceived())
+    }
     if (keepsConnections) this.keptConnections = await this.#clients.handOver(this.#drainMs)
     await drained
   }

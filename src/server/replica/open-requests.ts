@@ -46,6 +46,8 @@ export interface OpenRequestsOptions {
 }
 
 export class OpenRequests {
+  /** No leader answers a server that has been removed, so its requests need not wait. */
+  isRemoved = false
   readonly #options: OpenRequestsOptions
 
   constructor(options: OpenRequestsOptions) {
@@ -89,6 +91,7 @@ export class OpenRequests {
   }
 
   expire(nowMs: number): void {
+    if (this.isRemoved) return this.failAll('this server was removed from its cluster')
     const { disk, forwarder, proposals, reads } = this.#options
     const { outages, metrics, requestTimeoutMs } = this.#options
     outages.observe(nowMs)

@@ -245,6 +245,11 @@ export class Replica {
     return this.volatileCache?.merged ?? this.machine
   }
 
+  /** Whether a leader has told this server to stop. */
+  get isRemoved(): boolean {
+    return this.#openRequests.isRemoved
+  }
+
   /** Whether the items of `machine` are being replaced, and must not be read. */
   get isLoadingSnapshot(): boolean {
     return this.#snapshots.isLoading

@@ -58,3 +58,26 @@ test('the removal of a standby names the commit as the reason for the wait', asy
   const standby = raft.config.members.find(({ voter }) => !voter) ?? expect.unreachable()
   expect(admin.remove(standby.id)).toEqual({ isOut: false, why: 'the change is not committed yet' })
 })
+
+test('a removed machine fails its open requests, and stops at once', async () => {
+  const site = await threeMachines()
+  const { cluster } = site
+  const machine = site.followers[0] as Machine
+  const { server, id } = machine
+  const [reader, writer] = [cluster.connect(machine), cluster.connect(machine)]
+  const request = (): void => {
+    if (server?.isStopped) return
+    reader.send('get session\r\n')
+    writer.send('set other 0 0 1\r\nv\r\n')
+    cluster.world.after(2, request)
+  }
+  request()
+  site.leader?.replica?.admin.remove(id ?? '')
+  await site.until(() => server?.isStopped === true)
+  await cluster.pass(20)
+  expect(reader.replies).toContain('SERVER_ERROR this server was removed')
+  expect(writer.replies).toMatch(/SERVER_ERROR .*this server was removed/)
+  for (const client of [reader, writer]) client.close()
+  await cluster.pass(100)
+  expect(server?.hasUnlocked).toBe(true)
+})

@@ -47,7 +47,7 @@ export function wireLoop(stages: Stages): LoopParts {
   const localLog = createLocalLog(stages)
   const roleChanges = createRoleChanges(stages, admin, info)
   const loop = createLoop(stages, localLog, openRequests, roleChanges, admin)
-  const inbox = createInbox(stages, loop, localLog, writePath)
+  const inbox = createInbox(stages, loop, localLog, writePath, openRequests)
   stages.core.store.onStable = (id) => localLog.stable(id)
   return { writePath, openRequests, localLog, loop, inbox, admin, info }
 }
@@ -233,6 +233,7 @@ function createInbox(
   loop: ReplicaLoop,
   localLog: LocalLog,
   writePath: WritePath,
+  openRequests: OpenRequests,
 ): Inbox {
   const { options, core, group, storage, writes, upkeep, reading } = stages
   return new Inbox({
@@ -264,7 +265,10 @@ function createInbox(
     accessHints: upkeep.accessHints,
     useExchange: upkeep.useExchange,
     tick: core.tick,
-    onLeave: options.onLeave,
+    onLeave: () => {
+      openRequests.isRemoved = true
+      options.onLeave()
+    },
     onRelease: options.onRelease,
   })
 }
