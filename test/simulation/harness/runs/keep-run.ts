@@ -4,7 +4,8 @@
  * or on two shards.
  *
  * Each client has its own keys, so it knows their values. A key may be missing only for a reason: an
- * eviction, or a flush or a crash while the key was evictable. Each eviction is checked as it is applied.
+ * eviction, or a flush or a crash while the key was evictable. A delayed flush is a reason only around
+ * its time, even if a server is down then. Each eviction is checked as it is applied.
  */
 
 import { victimsIn } from '../../../../src/protocol/commands/removal-lines.ts'
@@ -30,6 +31,9 @@ const STEPS = 40
 const REPLY_MS = 3_000
 /** A flush whose outcome is unknown, or an election after a crash, ends within this time. */
 const AFTERMATH_MS = 8_000
+const FLUSH_DELAY_MS = 1_000
+/** For this long after its time, a delayed flush may remove new items, and reads may find old items. */
+const FLUSH_SLACK_MS = { writes: 500, reads: 2_200 } as const
 /** `either:` changes its class, and is the most frequent. */
 const PREFIXES = ['session:', 'page:', 'either:', 'either:', 'either:']
 
@@ -303,16 +307,28 @@ export class KeepRun {
   }
 
   async #flush(): Promise<void> {
-    const sentMs = this.#world.nowMs
+    const world = this.#world
+    const sentMs = world.nowMs
+    // With shards, a delayed flush takes steps, which only begin at its time.
+    const isDelayed = this.#cluster.shards.length === 1 && world.chance(0.5)
     this.#driver.faults.count('flush')
     this.#flushesEither = this.#either === 'evictable'
-    if ((await this.#ask('flush_all\r\n'))?.[0] !== 'OK')
-      return this.#sleep(AFTERMATH_MS, AFTERMATH_MS)
-    this.#flushedMs.set('page:', sentMs)
-    if (this.#flushesEither) this.#flushedMs.set('either:', sentMs)
+    const request = `flush_all ${isDelayed ? FLUSH_DELAY_MS / 1_000 : 0}\r\n`
+    if ((await this.#ask(request))?.[0] !== 'OK') return this.#sleep(AFTERMATH_MS, AFTERMATH_MS)
+    const noteFlushed = (): void => {
+      this.#flushedMs.set('page:', sentMs)
+      if (this.#flushesEither) this.#flushedMs.set('either:', sentMs)
+    }
+    if (!isDelayed) return noteFlushed()
+    const afterDue = (ms: number) => this.#sleep(FLUSH_DELAY_MS + ms, FLUSH_DELAY_MS + ms)
+    const hidden = afterDue(FLUSH_SLACK_MS.reads).then(noteFlushed)
+    const downMs = FLUSH_DELAY_MS + FLUSH_SLACK_MS.reads
+    await Promise.all([afterDue(FLUSH_SLACK_MS.writes), world.chance(0.5) && this.#crash(downMs)])
+    this.#isLosing = false
+    await hidden
   }
 
-  async #crash(): Promise<void> {
+  async #crash(downMs = this.#world.between(10, 200)): Promise<void> {
     const world = this.#world
     const server = world.pick(this.#cluster.servers)
     // The restart applies the evictions in flight before they can be observed.
@@ -329,7 +345,7 @@ export class KeepRun {
     const { faults } = this.#driver
     const isKept = this.#either === 'kept'
     const changeCount = faults.counts.get('change of the lists')
-    faults.inject('power loss', { target: server, lastsMs: world.between(10, 200) })
+    faults.inject('power loss', { target: server, lastsMs: downMs })
     do await this.#sleep(20, 10)
     while (!server.server?.replica?.raft.leaderId)
     if (this.#cluster.servers.length > 1) return this.#sleep(1_000, 1_000)

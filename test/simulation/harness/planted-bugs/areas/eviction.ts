@@ -1,6 +1,8 @@
 /** Bugs in the choice of the items that are kept or evicted. */
 import type { Bugs } from '../plant.ts'
 
+const STATE_MACHINE = 'server/keystore/state-machine.ts'
+
 export const EVICTION_BUGS: Bugs = {
   'token-use-not-sent': {
     what: 'a member that has missed reads never learns which sessions are in use',
@@ -78,6 +80,27 @@ export const EVICTION_BUGS: Bugs = {
     plan: ['keep', 'volatile cache'],
     trips: 'a flush removes the evictable items',
     edit: ['server/cache/volatile/volatile-cache.ts', 'isFlush && this.#hasLoggedItems', 'false'],
+  },
+  'due-flush-dropped': {
+    what: 'a delayed flush of the cache is dropped if it falls due while its server is down',
+    plan: ['keep', 'no peers', 'no volatile cache'],
+    trips: 'a flush removes the evictable items',
+    edit: [
+      STATE_MACHINE,
+      'this.#flushCache()\n    } else',
+      'if (timeMs - fromMs < 3000) this.#flushCache()\n    } else',
+    ],
+  },
+  'due-flush-takes-newer': {
+    what: 'a delayed flush of the cache comes a second late, and removes the items of that second',
+    plan: ['keep'],
+    trips: 'no item is lost without a reason',
+    edit: [
+      STATE_MACHINE,
+      '!isExpired(this.#cache.flushAtMs, timeMs) ||',
+      '!isExpired(this.#cache.flushAtMs, timeMs - 1000) ||',
+    ],
+    moreEdits: [[STATE_MACHINE, 'atTime(this.#cache, timeMs)', 'this.#cache']],
   },
   'keep-start-undoes-config': {
     what: 'a start with unchanged options applies them again',
