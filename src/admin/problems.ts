@@ -218,7 +218,8 @@ const DEFINITIONS = {
   versionTooOld: {
     ...DEGRADED,
     summary: 'A process is too old for this version',
-    advice: 'Upgrade every process to the previous release first, or stop all of them and then start this version on each.',
+    advice:
+      'Upgrade every process to the previous release first, or stop all of them and then start this version on each.',
   },
   linkFailed: {
     ...DEGRADED,

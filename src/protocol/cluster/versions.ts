@@ -23,6 +23,4 @@ export const SINCE = {
   variableForms: 19,
   /** A server repeats a flush that the leader has refused because it counts its items. */
   repeatedFlushes: 19,
-  /** Without shards, a delayed flush in cache mode precedes the first entry at or after its time. */
-  flushesOnTime: 19,
 } as const

@@ -22,4 +22,6 @@ export const STORED_SINCE = {
   history: 14,
   /** Without shards, `flush_all` in cache mode removes the evictable items by itself. */
   flushesAtOnce: 18,
+  /** Without shards, a delayed flush in cache mode precedes the first entry at or after its time. */
+  flushesOnTime: 19,
 } as const

@@ -10,6 +10,7 @@
 import type { Clock } from '../../io/io.ts'
 import { Loan } from '../../protocol/buffer-pool.ts'
 import { acceptsHash } from '../../protocol/cluster/shard-map.ts'
+import { SINCE } from '../../protocol/cluster/versions.ts'
 import { hasAbsoluteTime } from '../../protocol/commands/absolute-times.ts'
 import { hashOfCommand } from '../../protocol/commands/command-shard.ts'
 import { isCanonical, parseCommand } from '../../protocol/commands/commands.ts'
@@ -49,6 +50,7 @@ import {
   WHY_UNAWARE,
   whyNotOpen,
 } from '../peers/refusals.ts'
+import { configProtocol } from '../raft/config.ts'
 import type { Raft, Refusal } from '../raft/raft.ts'
 import type { EntryId, Pace } from '../raft/types.ts'
 import type { UnappliedKeys } from '../requests/unapplied.ts'

@@ -158,10 +158,10 @@ describe('a flush finishes no count in one step', () => {
 
 describe('a delayed flush', () => {
   test.each([
-    ['', undefined],
-    [' beside members of 0.9.0', 18],
-  ])('hides the old items from its time on%s', async (_, protocol) => {
-    const scenario = await started(1, 3, {}, protocol)
+    ['', 0],
+    [' beside members of 0.9.0', 1],
+  ])('hides the old items from its time on%s', async (_, oldRatio) => {
+    const scenario = await started(1, 3, { oldRatio })
     const { cluster } = scenario
     await store(scenario, ['session:1', 'page:1'])
     await cluster.ask('flush_all 5\r\n')

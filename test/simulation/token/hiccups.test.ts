@@ -5,7 +5,6 @@ import { BusySite, SYNC_MS } from './hiccups.ts'
 
 /** The most that a silent death may cost, with syncs of 5 ms. */
 const DEATH_MS = 280
-const SLOW = { timeout: 300_000 }
 /** Between 180 and 230 ms, the leader resumes in the middle of the election. */
 const PAUSES_MS = [50, 120, ...Array.from({ length: 16 }, (_, at) => 165 + 4 * at), 400, 900]
 
@@ -14,12 +13,12 @@ describe.each([
   [3, 'quorum'],
   [5, 'cache-lease'],
 ])('%i members under reads %s', (count, reads) => {
-  test('replace a dead leader quickly, again and again', SLOW, async () => {
+  test('replace a dead leader quickly, again and again', async () => {
     const site = await BusySite.of(count, reads)
     for (let left = 8; left > 0; left--) expect(await site.loseLeader()).toBeLessThan(DEATH_MS)
   })
 
-  test("lose no more by a leader's pauses, or in the next failover", SLOW, async () => {
+  test("lose no more by a leader's pauses, or in the next failover", async () => {
     const site = await BusySite.of(count, reads)
     const victim = site.leader as Machine
     for (const ms of PAUSES_MS) {
@@ -29,7 +28,7 @@ describe.each([
     expect(await site.loseLeader()).toBeLessThan(DEATH_MS)
   })
 
-  test("lose no more by a follower's pauses, or in the next failover", SLOW, async () => {
+  test("lose no more by a follower's pauses, or in the next failover", async () => {
     const site = await BusySite.of(count, reads)
     const { term } = site
     const victim = site.followers[0] as Machine
@@ -40,7 +39,7 @@ describe.each([
   })
 })
 
-test('members that keep pausing in turn stop electing', SLOW, async () => {
+test('members that keep pausing in turn stop electing', async () => {
   const site = await BusySite.of(3, 'cache-lease')
   const { term } = site
   for (let left = 12; left > 0; left--) await site.pause(site.leader as Machine, 350)
@@ -48,7 +47,7 @@ test('members that keep pausing in turn stop electing', SLOW, async () => {
   expect(site.backedOffCount).toBe(3)
 })
 
-test('a host that stalls all members causes no election', SLOW, async () => {
+test('a host that stalls all members causes no election', async () => {
   const site = await BusySite.of(3, 'cache-lease')
   const { term, cluster } = site
   for (let left = 12; left > 0; left--) {
@@ -63,7 +62,7 @@ test('a host that stalls all members causes no election', SLOW, async () => {
   expect(site.term).toBe(term)
 })
 
-test.each(['cache-lease', 'quorum'])('slow disks delay no read under %s', SLOW, async (reads) => {
+test.each(['cache-lease', 'quorum'])('slow disks delay no read under %s', async (reads) => {
   const site = await BusySite.of(3, reads)
   const { term, cluster } = site
   const spikes = async () => {
@@ -79,7 +78,7 @@ test.each(['cache-lease', 'quorum'])('slow disks delay no read under %s', SLOW, 
   expect(site.term).toBe(term)
 })
 
-test('a leader whose disk hangs is replaced in the end', SLOW, async () => {
+test('a leader whose disk hangs is replaced in the end', async () => {
   const site = await BusySite.of(3, 'quorum')
   const victim = site.leader as Machine
   victim.host.stallDisk()

@@ -128,7 +128,7 @@ test('a script copies possible sessions, and learns the flag that treats them as
 test('the cookies of two programs keep the sessions of both', async () => {
   const [first, second] = [digestsUnder('', 8, 5), digestsUnder('b:', 16, 5)]
   const { flags } = await converse([...first, ...second], [`${first[0]}`, '', `${second[0]}`])
-  expect(flags).toContain('--keep-id {hex:16} b:{hex:32} --cache-mode --volatile-cache')
+  expect(flags).toContain('--keep-id {hex:16} b:{hex:29-32} --cache-mode --volatile-cache')
 })
 
 test("another key with the session's ID is what the operator says", async () => {

@@ -20,7 +20,7 @@ const FULL_BYTES = 32_000
 const DEFAULT_FLAGS = defaultsOf('serve')
 
 /** The defaults of `raftcached serve`. The type leaves no setting to the simulator's defaults. */
-export const SHIPPED_SETTINGS: Omit<Settings, 'oldProtocol'> = {
+export const SHIPPED_SETTINGS: Settings = {
   limits: { ...DEFAULT_LIMITS, memoryBytes: DEFAULT_FLAGS.memoryLimit },
   requestTimeoutMs: DEFAULT_FLAGS.requestTimeout,
   evictAfterMs: DEFAULT_FLAGS.evictAfter,

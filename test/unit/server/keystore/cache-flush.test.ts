@@ -36,7 +36,6 @@ test('its reply differs from that of a flush of all items, which other shards wo
 })
 
 test('since protocol 19, a delayed flush precedes the first entry at its time', () => {
-  machine.configure({ ...machine.config, protocol: 19 }, machine.appliedIndex)
   apply('flush_all 1\r\n')
   const dueKeys = (afterMs: number) =>
     ['page', 'kept'].filter((key) => machine.isFlushDueFor(key, START_MS + afterMs))
@@ -47,6 +46,7 @@ test('since protocol 19, a delayed flush precedes the first entry at its time', 
 })
 
 test('in protocol 18, a delayed flush needs an entry of its own', () => {
+  machine.configure({ ...machine.config, protocol: 18 }, machine.appliedIndex)
   apply('flush_all 1\r\n')
   apply('time\r\n', 2_000)
   expect(machine.look('page')).toBeDefined()
