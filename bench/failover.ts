@@ -20,10 +20,11 @@ import { startEtcd } from './failover/etcd.ts'
 import { Keys } from './failover/keys.ts'
 import { MACHINES_MAX, startRaftcached } from './failover/raftcached.ts'
 import { SYSTEMS, type SystemName } from './failover/system.ts'
-import { FAULTS, type Fault, type Result, runTrial } from './failover/trial.ts'
+import { FAULTS, type Failure, type Fault, type Result, runTrial } from './failover/trial.ts'
 import { parseSomeOf, parseTime } from './flags.ts'
 import { say } from './measure.ts'
 import { canCreateNamespaces, isInNewNamespace, rerunInNewNamespace } from './namespace.ts'
+import { delayPeerLinks } from './pages/wire.ts'
 import { median } from './results.ts'
 import { runCommand } from './run-command.ts'
 import { findProgram } from './systems/programs.ts'
@@ -31,13 +32,27 @@ import { markdownTable } from './table.ts'
 
 /** With a private /run/netns, even a killed benchmark leaves no names of namespaces behind. */
 const SETUP = 'ip link set lo up; mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns'
-const TITLES = ['System', 'Fault', 'Median', 'Worst', 'Errors', 'Terms', 'Backed off']
+const TITLES = [
+  'System',
+  'Fault',
+  'Median',
+  '99%',
+  'Worst',
+  'Worst read',
+  'Errors',
+  'Terms',
+  'Backed off',
+]
+const PAUSES_MS = [50, 100, 200, 400, 1_000]
 
 interface Flags {
   readonly systems: readonly SystemName[]
   readonly faults: readonly Fault[]
+  readonly pauses: readonly number[]
   readonly trials: number
   readonly syncMs: number
+  readonly spikeMs: number
+  readonly roundTripMs: number
   readonly against?: string
 }
 
@@ -45,8 +60,11 @@ const flags = new Command('bench failover')
   .description('Measures the wait at the surviving members when the leader fails.')
   .option('--systems <list>', 'the systems to measure', parseSomeOf(SYSTEMS), SYSTEMS)
   .option('--faults <list>', 'what happens to the leader', parseSomeOf(FAULTS), FAULTS)
+  .option('--pauses <list>', 'the lengths of the pauses in ms', parseTimes, PAUSES_MS)
   .option('--trials <count>', 'repetitions of each fault', parseCount, 10)
   .option('--sync-ms <ms>', 'make each sync take at least this long, except in etcd', parseTime, 0)
+  .option('--spike-ms <ms>', 'make one sync in 100 take this long, except in etcd', parseTime, 0)
+  .option('--round-trip-ms <ms>', 'delay the packets between the machines', parseTime, 0)
   .option('--against <directory>', 'another build to measure')
   .parse()
   .opts<Flags>()
@@ -68,17 +86,21 @@ async function compareSystems(): Promise<void> {
   const network = await Network.create(2 * MACHINES_MAX)
   const directory = makeDirectory()
   atEnd(() => rm(directory, { recursive: true, force: true }))
-  if (flags.syncMs > 0) Object.assign(process.env, slowSyncEnvironment(directory, flags.syncMs))
+  const { syncMs, spikeMs, roundTripMs } = flags
+  if (roundTripMs > 0) await delayPeerLinks(directory, network.machines, roundTripMs)
+  if (syncMs > 0 || spikeMs > 0) Object.assign(process.env, slowSyncEnvironment(directory, syncMs))
+  if (spikeMs > 0) process.env.SPIKE_MS = `${spikeMs}`
 
   const rows: string[][] = []
   let keptCount = 0
   for (const name of flags.systems) {
     const subjects = await startBuilds(name, network)
-    for (const fault of FAULTS.filter((each) => flags.faults.includes(each))) {
+    for (const failure of chosenFailures()) {
+      const fault = failure.pauseMs ? `pause of ${failure.pauseMs} ms` : failure.fault
       const turns = subjects.map((subject) => ({ ...subject, results: [] as Result[] }))
       for (let trial = 0; trial < flags.trials; trial++) {
         for (const { title, system, keys, results } of turns) {
-          results.push(await runTrial(fault, system, keys, network))
+          results.push(await runTrial(failure, system, keys, network))
           process.stderr.write(`${title}, ${fault}: ${JSON.stringify(results.at(-1))}\n`)
         }
       }
@@ -90,12 +112,24 @@ async function compareSystems(): Promise<void> {
     }
   }
 
-  const syncs = flags.syncMs > 0 ? `, with syncs of at least ${flags.syncMs} ms except in etcd` : ''
-  say(`The longest wait of a client in ms, on Node.js ${process.versions.node}${syncs}.`)
+  say(`The longest wait of a client in ms, on Node.js ${process.versions.node}.`)
+  if (syncMs > 0) say(`Each sync takes at least ${syncMs} ms, except in etcd.`)
+  if (spikeMs > 0) say(`One sync in 100 takes ${spikeMs} ms, except in etcd.`)
+  if (roundTripMs > 0) say(`A round trip between the machines takes ${roundTripMs} ms.`)
   say(`Errors and terms are the sums of ${flags.trials} trials.`)
   say('The last column counts the trials before which a survivor had backed off.\n')
   say(markdownTable([TITLES, ...rows]))
   say(`\nNone of ${keptCount} acknowledged kept keys was lost.`)
+}
+
+function parseTimes(list: string): number[] {
+  return list.split(',').map(parseTime)
+}
+
+function chosenFailures(): Failure[] {
+  return FAULTS.filter((fault) => flags.faults.includes(fault)).flatMap((fault): Failure[] =>
+    fault === 'pause' ? flags.pauses.map((pauseMs) => ({ fault, pauseMs })) : [{ fault }],
+  )
 }
 
 async function startBuilds(name: SystemName, { machines }: Network) {
@@ -107,10 +141,12 @@ async function startBuilds(name: SystemName, { machines }: Network) {
 }
 
 function describe(results: readonly Result[]): string[] {
-  const waitsMs = results.map(({ waitMs }) => waitMs)
+  const waitsMs = results.map(({ waitMs }) => waitMs).sort((a, b) => a - b)
   return [
     Math.round(median(waitsMs)),
+    waitsMs[Math.ceil(0.99 * waitsMs.length) - 1],
     Math.max(...waitsMs),
+    Math.max(...results.map(({ readMs }) => readMs)),
     results.flatMap(({ errors }) => errors).length,
     results.reduce((sum, { terms }) => sum + terms, 0),
     results.filter(({ hadBackedOff }) => hadBackedOff).length,

@@ -40,10 +40,10 @@ export class Load {
     await eventually('a reply for every client', haveAll, READY_MS)
   }
 
-  /** The longest of the completed waits that ended after this time. */
-  longestSince(sinceMs: number): { waitMs: number; who: string } {
+  /** The longest of the completed waits that ended after this time. @param kind The start of `who`. */
+  longestSince(sinceMs: number, kind = ''): { waitMs: number; who: string } {
     return this.#waits
-      .filter(({ endMs }) => endMs > sinceMs)
+      .filter(({ who, endMs }) => endMs > sinceMs && who.startsWith(kind))
       .map(({ who, startMs, endMs }) => ({ waitMs: Math.round(endMs - startMs), who }))
       .reduce((longest, each) => (each.waitMs > longest.waitMs ? each : longest))
   }

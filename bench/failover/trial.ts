@@ -1,10 +1,12 @@
 /**
  * One failure of a leader under load, and its repair.
  *
+ *     none              nothing, which shows what slow syncs cost by themselves
  *     kill              kill -9
  *     cut               its machine loses all packets, to and from servers and clients
  *     freeze            SIGSTOP
- *     kill-backed-off   kill -9, after a short pause that makes the members back off
+ *     pause             SIGSTOP, and SIGCONT after a given time
+ *     kill-backed-off   kill -9, after short pauses that make the members back off
  */
 import { randomInt } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -14,25 +16,30 @@ import { Load } from './load.ts'
 import type { Member, System } from './system.ts'
 
 /** They run in this order, because a back-off lasts for a minute and would slow the other faults. */
-export const FAULTS = ['kill', 'cut', 'freeze', 'kill-backed-off'] as const
+export const FAULTS = ['none', 'kill', 'cut', 'freeze', 'pause', 'kill-backed-off'] as const
 export type Fault = (typeof FAULTS)[number]
 
 const WARM_UP_MS = 1_000
-/** A leader that returns sooner looks like a false suspicion, which causes a back-off. */
+/** A leader that returns sooner counts as paused. */
 const FAULT_MS = 1_500
 /** A server does not back off in its first 5 s. */
 const AGE_MS = 5_500
 const PAUSE_MS = 300
-/** The time in which a resumed leader sends a heartbeat. */
-const HEAD_START_MS = 20
 /** The peer link is cut first, so that the time between the two cuts does not add to the wait. */
 const LINKS = ['p0', 'c0'] as const
+
+export interface Failure {
+  readonly fault: Fault
+  readonly pauseMs?: number
+}
 
 export interface Result {
   /** The longest wait between the fault and its repair. */
   readonly waitMs: number
   /** The client that had this wait. */
   readonly who: string
+  /** The longest wait for a read of a kept key. */
+  readonly readMs: number
   /** These two include the return of the old leader. */
   readonly errors: readonly string[]
   readonly terms: number
@@ -40,11 +47,12 @@ export interface Result {
 }
 
 export async function runTrial(
-  fault: Fault,
+  { fault, pauseMs = 0 }: Failure,
   system: System,
   keys: Keys,
   network: Network,
 ): Promise<Result> {
+  if (fault === 'pause') await forgetPauses(system)
   if (fault === 'kill-backed-off') await causeBackOff(system)
   const { leaders, terms } = await system.settle()
   const victim = leaders[randomInt(leaders.length)] as Member
@@ -58,23 +66,34 @@ export async function runTrial(
     await sleep(randomInt(100)) // to any point between two heartbeats
 
     const startMs = performance.now()
-    const repair = await inject(fault, victim, network)
+    const repair = await inject(fault, pauseMs, victim, network)
     await sleep(FAULT_MS)
     await load.awaitReplies()
     const longest = load.longestSince(startMs)
+    const readMs = load.longestSince(startMs, 'kept get').waitMs
     await repair()
     const after = await system.settle()
     await load.awaitReplies()
     const hadBackedOff = backOffs.includes(true)
-    return { ...longest, errors: load.errors, terms: after.terms - terms, hadBackedOff }
+    return { ...longest, readMs, errors: load.errors, terms: after.terms - terms, hadBackedOff }
   } finally {
     await load.stop()
   }
 }
 
 /** @returns the repair. */
-async function inject(fault: Fault, victim: Member, network: Network): Promise<() => unknown> {
+async function inject(
+  fault: Fault,
+  pauseMs: number,
+  victim: Member,
+  network: Network,
+): Promise<() => unknown> {
   switch (fault) {
+    case 'none':
+      return () => {}
+    case 'pause':
+      await pause(victim, pauseMs)
+      return () => {}
     case 'cut':
       for (const link of LINKS) await network.unplug(victim.machine, link)
       return () => Promise.all(LINKS.map((link) => network.plug(victim.machine, link)))
@@ -88,14 +107,25 @@ async function inject(fault: Fault, victim: Member, network: Network): Promise<(
   }
 }
 
-/** The followers pause with their leader, because they would otherwise replace it. */
+async function pause(member: Member, ms: number): Promise<void> {
+  member.signal('SIGSTOP')
+  await sleep(ms)
+  member.signal('SIGCONT')
+}
+
+/** Each trial pauses another member, which would look like a starved host. */
+async function forgetPauses(system: System): Promise<void> {
+  await Promise.all(system.members.map((member) => member.kill()))
+  for (const member of system.members) member.start()
+  await sleep(AGE_MS)
+}
+
+/** The first pause causes an election, so the second is that of another member. */
 async function causeBackOff(system: System): Promise<void> {
   await sleep(AGE_MS)
-  const { leaders } = await system.settle()
-  for (const member of system.members) member.signal('SIGSTOP')
-  await sleep(PAUSE_MS)
-  for (const leader of leaders) leader.signal('SIGCONT')
-  await sleep(HEAD_START_MS)
-  for (const member of system.members) member.signal('SIGCONT')
-  await sleep(PAUSE_MS) // for an election, if the pause has caused one
+  for (let count = 0; count < 2; count++) {
+    const { leaders } = await system.settle()
+    await Promise.all(leaders.map((leader) => pause(leader, PAUSE_MS)))
+    await sleep(PAUSE_MS)
+  }
 }

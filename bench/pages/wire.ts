@@ -5,6 +5,7 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import type { Machine } from '../../test/stress/torture/netns.ts'
 import { kill } from '../../test/support/processes.ts'
 import { ROOT } from '../../test/support/root.ts'
 import { atEnd } from '../ending.ts'
@@ -39,11 +40,47 @@ export function canCreateWire(): boolean {
 /** The wire starts without a delay. @param directory Receives the compiled program. */
 export async function startWire(directory: string): Promise<Wire> {
   if (!isInNewNamespace()) throw new Error('the wire needs a new network namespace')
+  return runWire(compileWire(directory), SETUP, [])
+}
+
+/** Delays what each machine sends to its peers, by half of the round trip. */
+export async function delayPeerLinks(
+  directory: string,
+  machines: readonly Machine[],
+  roundTripMs: number,
+): Promise<void> {
+  const program = compileWire(directory)
+  for (const { place } of machines) {
+    const wire = await runWire(program, peerSetupOf(place.sip), place.command)
+    await wire.setRoundTrip(roundTripMs)
+  }
+}
+
+/** A packet that returns from the wire is forwarded to the peer link. */
+function peerSetupOf(address: string): string {
+  return `
+    ${ADD_DEVICE}
+    ip link set wire up
+    sysctl -qw net.ipv4.ip_forward=1
+    for setting in accept_local=1 rp_filter=0; do
+      sysctl -qw net.ipv4.conf.all.$setting net.ipv4.conf.wire.$setting
+    done
+    ip route add default dev wire src ${address} table 9
+    ip rule add pref 10 iif lo to ${address}/24 lookup 9`
+}
+
+function compileWire(directory: string): string {
   const program = join(directory, 'wire')
   execFileSync('cc', ['-O2', '-o', program, join(ROOT, 'bench/pages/wire.c')])
-  execFileSync('sh', ['-ec', SETUP])
+  return program
+}
+
+/** @param prefix The command that enters the machine's network namespace. */
+async function runWire(program: string, setup: string, prefix: readonly string[]): Promise<Wire> {
+  execFileSync('env', [...prefix, 'sh', '-ec', setup])
   // A real network does not wait for a free core.
-  const child = spawn('nice', ['-n', '-20', program], { stdio: ['pipe', 'pipe', 'inherit'] })
+  const args = ['-n', '-20', ...prefix, program]
+  const child = spawn('nice', args, { stdio: ['pipe', 'pipe', 'inherit'] })
   atEnd(() => kill(child))
   child.stdin.on('error', () => {}) // reported as a missing confirmation
   const confirmations = createInterface({ input: child.stdout })[Symbol.asyncIterator]()

@@ -194,9 +194,9 @@ longDescribe('the tables of the manual', () => {
     'a leader is killed and cut off',
     async () => {
       const args = ['--systems', 'default', '--faults', 'kill,cut', '--trials', '1']
-      const { stdout } = await bench('failover', ...args)
+      const { stdout } = await bench('failover', ...args, '--round-trip-ms', '2')
       // Each fault begins at least one term.
-      const row = /^\| default \| (kill|cut) \| \d+ \| \d+ \| \d+ \| [1-9]\d* \| \d \|$/gm
+      const row = /^\| default \| (kill|cut) (\| \d+ ){5}\| [1-9]\d* \| \d \|$/gm
       expect(stdout.match(row)).toHaveLength(2)
       expect(stdout).toMatch(/^None of [1-9]\d* acknowledged kept keys was lost/m)
       expect(readdirSync(temporary)).toEqual([])
