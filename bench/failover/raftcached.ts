@@ -33,7 +33,7 @@ async function startWithToken(name: Name, machines: Machine[], build: string): P
   for (const machine of machines.slice(0, name === 'five' ? 5 : 3))
     await cluster.addServer(placeOn(machine, build))
   await cluster.form(READY_MS)
-  if (name === 'quorum' || name === 'lease')
+  if (name === 'cache-lease' || name === 'lease')
     await cluster.runAt(await cluster.leader(), 'config', 'reads', name)
   return { ...serversOf(cluster, machines, 1), hasCache: true, stop }
 }

@@ -3,7 +3,7 @@ import type { Machine } from '../../test/stress/torture/netns.ts'
 
 export const SYSTEMS = [
   'default',
-  'quorum',
+  'cache-lease',
   'lease',
   'five',
   'proxy',

@@ -23,7 +23,7 @@ const SETTINGS = ['-m', `${LIMIT_MIB}`, ...TAKEOVER_SETTINGS]
 /** Longer than the longest time for which a leader refuses a late member. */
 const LEASE_WAIT_MS = 45_000
 
-export const SYSTEMS = ['volatile', 'cache', 'default', 'quorum', 'lease'] as const
+export const SYSTEMS = ['volatile', 'cache', 'default', 'cache-lease', 'lease'] as const
 
 export interface StoreOptions {
   readonly systems: readonly (typeof SYSTEMS)[number][]
@@ -55,7 +55,8 @@ export async function startStores(options: StoreOptions): Promise<[Store, ...Sto
     volatile: () => startSingleServer('One server, volatile cache', '--volatile-cache'),
     cache: () => startSingleServer('One server, cache mode'),
     default: () => startCluster(`${members} machines`, members),
-    quorum: () => startCluster(`${members} machines with quorum`, members, 'quorum'),
+    'cache-lease': () =>
+      startCluster(`${members} machines with cache-lease`, members, 'cache-lease'),
     lease: () => startCluster(`${members} machines with lease`, members, 'lease'),
   }
   const stores: Store[] = []
@@ -87,7 +88,7 @@ async function startSingleServer(name: string, ...flags: string[]): Promise<Stor
 }
 
 /**
- * @param reads Replaces the value that `invite` chooses.
+ * @param reads A kind of lease, in place of the default.
  * @returns the columns of the leader and of a follower.
  */
 async function startCluster(
@@ -98,8 +99,7 @@ async function startCluster(
 ): Promise<Store[]> {
   const cluster = new TestTokenCluster(SETTINGS)
   atEnd(() => cluster.stop())
-  // Another build may have neither leases at followers nor their metric.
-  cluster.hasMetrics = reads !== 'quorum' && !otherBuild
+  cluster.hasMetrics = reads !== undefined
   const place = { ...(otherBuild ?? LOOPBACK), sip: REMOTE_HOST }
   while (cluster.servers.length < memberCount) await cluster.addServer(place)
   await cluster.form(READY_MS)

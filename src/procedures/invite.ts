@@ -7,8 +7,6 @@ import { KEY_BYTES } from '../auth/key-lines.ts'
 import { askBalancers } from '../client/balancer-client.ts'
 import { addressText } from '../io/io.ts'
 import { originOf } from '../protocol/cluster/cluster-id.ts'
-import { listsIn } from '../protocol/cluster/eviction-settings.ts'
-import { suitsCacheLeases } from '../protocol/cluster/settings.ts'
 import type { ClusterStatus } from '../protocol/cluster/status.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import { peerAddressOf } from '../protocol/cluster/token.ts'
@@ -199,22 +197,10 @@ async function allowGrowth(
     run.operator.note('The server has to restart, which empties the cache once. Kept keys stay.')
     if (stats.has('persist_sessions')) run.operator.note('Keys that may be sessions stay too.')
   }
-  // Possible sessions are evictable from now on, so a lease would serve them.
-  if (!stats.has('persist_sessions')) await chooseReadMode(run, local)
   await changeSetting(run, local, 'growth on')
   run.operator.note(
     `The other machines will connect to ${members.map(peerAddressOf).map(addressText).join()}: allow TCP and UDP on that port between all machines.`,
   )
-}
-
-async function chooseReadMode(run: ProcedureRun, local: ClusterAccess): Promise<void> {
-  const settings = await localStats(local, 'stats settings')
-  const cacheMode = settings.get('cache_mode') === 'on' ? 'on' : undefined
-  const isSuitable = suitsCacheLeases({ cacheMode, eviction: listsIn(settings) })
-  // The only remaining member of a cluster still has `growth on` when it runs without its token.
-  const isNewCluster = settings.get('growth') !== 'on'
-  if (isSuitable && isNewCluster && settings.has('read_mode_is_default'))
-    await changeSetting(run, local, 'read-mode cache-lease')
 }
 
 async function currentInvitation(

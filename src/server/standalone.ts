@@ -19,7 +19,7 @@ import {
   STILL_EVICTS,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { Changed } from '../protocol/cluster/settings.ts'
-import { areSameSettings, withDefaultReads } from '../protocol/cluster/settings.ts'
+import { areSameSettings } from '../protocol/cluster/settings.ts'
 import {
   describeChanged,
   describeOverridden,
@@ -205,18 +205,13 @@ export async function lead(
  */
 export async function adoptOptions(io: Io, replica: Replica, given: StartOptions): Promise<void> {
   const { raft, admin, machine, clocks } = replica
-  const { members, lineage, startOptions: record } = raft.config
+  const { members, startOptions: record } = raft.config
   if (!record || members.length > 1) return
   // A volatile cache has spared the kept keys in a flush, which now takes cache mode.
   const isCacheMode = given.isCacheMode ?? (record.isVolatile || undefined)
   const options = { ...given, isCacheMode, isVolatile: undefined, persistsSessions: undefined }
-  const isNewCluster = lineage === undefined
-  // Possible sessions are evictable from now on, so a lease would serve them.
-  const hasPossibleSessions = record.persistsSessions || given.persistsSessions
-  const choosesReads = isNewCluster && !hasPossibleSessions
   await repeatUntilDone(io, () => {
-    const asked = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
-    const next = choosesReads ? withDefaultReads(asked) : asked
+    const next = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
     const protocol = Math.max(configProtocol(next), protocolForLists(next.eviction ?? {}))
     if (!areSameAtStart(next, raft.config)) admin.changeConfig({ ...next, protocol })
     return { isDone: areSameAtStart(next, machine.config), why: 'the settings are not logged' }

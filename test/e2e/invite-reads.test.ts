@@ -26,19 +26,13 @@ async function restartAlone(): Promise<void> {
   await cluster.startAlone(SUITABLE)
 }
 
-test.each([
-  ['--cache-mode --keep session:', 'cache-lease'],
-  ['--cache-mode --keep-id {hex:64}', 'cache-lease'],
-  ['--volatile-cache --keep session:', 'cache-lease'],
-  ['--persist-sessions --keep session:', 'quorum'],
-  ['--keep session:', 'quorum'],
-  ['--cache-mode', 'quorum'],
-])('a server with %s starts its cluster with %s', async (flags, reads) => {
-  await cluster.startAlone(flags.split(' '))
-  expect(await readsAfterInvite()).toBe(reads)
+test('a new cluster reads without clocks', async () => {
+  await cluster.startAlone(SUITABLE)
+  expect(await readsAfterInvite()).toBe('quorum')
 })
 
-test.each(['quorum', 'lease'])('a chosen %s outlasts a restart, and a restore', async (reads) => {
+test('a chosen cache-lease outlasts a restart, and a restore', async () => {
+  const reads = 'cache-lease'
   await cluster.startAlone(SUITABLE)
   await cluster.runAt(first, 'config', 'reads', reads)
   await restartAlone()
@@ -51,16 +45,4 @@ test.each(['quorum', 'lease'])('a chosen %s outlasts a restart, and a restore', 
   await runCli('store', ['restore', backup, '--data', first.directory])
   await cluster.startAlone(SUITABLE)
   expect(await readsAfterInvite()).toBe(reads)
-})
-
-test('an existing cluster keeps its read mode, even once its other member has left', async () => {
-  const second = await cluster.addServer()
-  await cluster.startAlone(['--cache-mode'])
-  await cluster.grow()
-  await cluster.runAt(first, 'config', 'keep', 'session:')
-  expect(await readsAfterInvite()).toBe('quorum')
-  await cluster.leave(second)
-  expect(await readsAfterInvite()).toBe('quorum')
-  await restartAlone()
-  expect(await readsAfterInvite()).toBe('quorum')
 })

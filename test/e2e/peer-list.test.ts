@@ -112,8 +112,8 @@ test('three servers form a cluster, and two empty servers wait for the third', a
   await runCli('client', ['set', 'session:1', 'alice', ...at(second)])
   await runCli('client', ['flush', ...at(first)])
   expect(await sessionAt(third)).toContain('alice')
-  expect(await readsAt(third)).toBe('cache-lease')
-  await runCli('store', ['config', 'reads', 'quorum', ...at(third)])
+  expect(await readsAt(third)).toBe('quorum')
+  await runCli('store', ['config', 'reads', 'cache-lease', ...at(third)])
 
   await Promise.all(members.map(stop))
   for (const member of [first, second]) {
@@ -128,7 +128,7 @@ test('three servers form a cluster, and two empty servers wait for the third', a
   start(third, '--keep', 'cart:')
   await awaitVoters()
   expect(await sessionAt(first)).toContain('alice')
-  expect(await readsAt(first)).toBe('quorum')
+  expect(await readsAt(first)).toBe('cache-lease')
   const { stdout } = await tryCli('store', ['status', '--json', ...at(first)])
   expect(stdout).toContain('raftcached config keep --add cart:')
 })
@@ -153,7 +153,7 @@ test('one single server brings its data, and a second single server is refused',
   await awaitVoters()
   await runCli('client', ['flush', ...at(first)])
   expect(await sessionAt(first)).toContain(`${third.port}`)
-  expect(await readsAt(first)).toBe('cache-lease')
+  expect(await readsAt(first)).toBe('quorum')
 })
 
 test('a single server stops once most of its peers have another cluster, even without a leader', async () => {

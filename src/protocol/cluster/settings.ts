@@ -14,7 +14,7 @@ export const SETTING_VALUES = {
   /** Maximum value size in bytes. */
   itemSizeMax: optional(isCount),
   /**
-   * Which reads use leases; see `leaseScopeOf`. Absent: none do, and nobody has chosen `quorum`.
+   * Which reads use leases; see `leaseScopeOf`. Absent: none do.
    * Versions before 18 know only `lease`.
    */
   reads: optional(oneOf(...READ_MODES)),
@@ -119,7 +119,7 @@ export const SETTINGS = [
     describe: (mode) => [mode, READ_MODE_TEXTS[mode] ?? []].flat().join(', '),
     help: [
       'quorum: a majority of the machines confirms each read. This does not depend on',
-      'clocks. It is the default, unless a new cluster has started with cache-lease.',
+      'clocks, and is the default. Choose a lease only if no clock ever stops.',
       'cache-lease: servers answer hits of cached keys from their own memory. All other',
       'reads are as under quorum. It needs cache mode and a kept prefix or form.',
       'lease: servers answer kept keys from their own memory too. Clock rates must',
@@ -253,14 +253,6 @@ export function suitsCacheLeases(settings: {
 }): boolean {
   const { cacheMode, eviction } = settings
   return cacheMode === 'on' && Boolean(eviction?.keep.length || eviction?.keepId?.length)
-}
-
-/** The settings with the read mode that a new cluster gets, unless an operator has chosen a mode. */
-export function withDefaultReads<T extends SettingValues & { readonly eviction?: EvictionLists }>(
-  settings: T,
-): T {
-  const isWanted = settings.reads === undefined && suitsCacheLeases(settings)
-  return isWanted ? { ...settings, reads: 'cache-lease' } : settings
 }
 
 /** Whether a change is committed, and if not, why. */

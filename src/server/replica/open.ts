@@ -3,7 +3,7 @@ import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { BootstrapParams } from '../../protocol/cluster/balancer.ts'
 import { protocolForLists } from '../../protocol/cluster/eviction-settings.ts'
-import { settingsOf, withDefaultReads } from '../../protocol/cluster/settings.ts'
+import { settingsOf } from '../../protocol/cluster/settings.ts'
 import { bootstrapState } from '../../protocol/cluster/shard-map.ts'
 import { bootstrapSettings, type StartOptions } from '../../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
@@ -223,10 +223,7 @@ export async function writeFirstEntry(
   const wallMs = Math.floor(io.clock.wallMs())
   const state = shard && bootstrapState(clusterId, shard)
   // A shard that is added later inherits its settings, and only shard 0 chooses the lists.
-  const asked = startOptions && !state?.moves ? bootstrapSettings(startOptions, wallMs) : {}
-  // Possible sessions are evictable in a cluster, so a lease would serve them.
-  const choosesReads = isForming && !startOptions?.persistsSessions
-  const given = choosesReads ? withDefaultReads(asked) : asked
+  const given = startOptions && !state?.moves ? bootstrapSettings(startOptions, wallMs) : {}
   const config: Config = {
     members,
     floor: isSingle ? 1 : 2,

@@ -188,7 +188,6 @@ export class Reports {
       memory: this.memoryUse,
       isViewOpen: replica?.keystore.isViewOpen,
       settings: { ...settingsOf(replica?.raft.config ?? {}), itemSizeMax },
-      isReadModeOpen: replica !== null && !replica.raft.config.reads,
       backOffMs: replica?.raft.backOffMs,
       eviction: replica?.raft.config.eviction,
       connectionsMax,

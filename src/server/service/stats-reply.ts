@@ -67,8 +67,6 @@ export interface ServerFacts extends ItemLists {
   /** Whether a snapshot is being written from memory. */
   readonly isViewOpen?: boolean | undefined
   readonly settings: SettingValues
-  /** Whether no read mode has been chosen, and the cluster supports all of them. */
-  readonly isReadModeOpen?: boolean | undefined
   /** See `Raft.backOffMs`. */
   readonly backOffMs?: number | undefined
   readonly eviction?: EvictionLists | undefined
@@ -313,7 +311,6 @@ function settings({ isDetailed }: Stats, facts: ServerFacts): Line[] {
     ['auth_enabled_sasl', 'no'],
     ['auth_enabled_ascii', yesNo(facts.isAuthNeeded)],
     ...SETTINGS.map((setting): Line => [setting.stat, wordOf(setting, facts.settings)]),
-    ...(facts.isReadModeOpen ? ([['read_mode_is_default', 'yes']] as const) : []),
     ...evictionLists(facts),
     ...(facts.hasVolatileCache ? ([['volatile_cache', 'on']] as const) : []),
     ...(facts.persistsSessions ? ([['persist_sessions', 'on']] as const) : []),

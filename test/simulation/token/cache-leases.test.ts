@@ -167,13 +167,3 @@ test('a member whose disk cannot hold the snapshot does not slow a failover', as
   await cluster.pass(300)
   expect(client.replies).toContain('kept')
 })
-
-test('a chosen quorum is recorded, and reported as chosen', async () => {
-  const site = new ScriptedSite()
-  await site.grow(3)
-  const leader = site.leader as Machine
-  const settings = () => site.cluster.ask('stats settings\r\n', leader)
-  expect(await settings()).toContain('read_mode_is_default yes')
-  await repeat(site, () => leader.replica?.admin.changeSetting('reads', 'quorum'))
-  expect(await settings()).toMatch(/read_mode quorum\r\n(?!.*read_mode_is_default)/s)
-})

@@ -183,7 +183,7 @@ longDescribe('the tables of the manual', () => {
       expect(stdout.match(/pages with hits had leased reads/g)).toHaveLength(4)
       // At every system without leases, each of the 20 gets takes a round trip.
       const [, cells = ''] = /^\| PHP, cached fragments \|(.*)\|$/m.exec(stdout) ?? []
-      for (const cell of cells.split('|').filter((_, at) => [0, 1, 2, 5, 6].includes(at)))
+      for (const cell of cells.split('|').filter((_, at) => at < 5))
         expect(Number.parseFloat(cell)).toBeGreaterThan(40)
       expect(readdirSync(temporary)).toEqual([])
     },
