@@ -10,6 +10,7 @@ import { configure, keys } from './harness/clusters/cache-mode.ts'
 import type { ServerProcess } from './harness/clusters/processes.ts'
 import { SmallCluster } from './harness/clusters/small-cluster.ts'
 import { set } from './harness/clusters/with-proxy.ts'
+import type { Host } from './harness/environment/host.ts'
 import { repliesWithin } from './replies-within.ts'
 
 const NO_DISK = 'SERVER_ERROR out of disk space\r\n'
@@ -232,6 +233,40 @@ test('a page is not served after its expiry while the log cannot record the time
   await cluster.pass(28_000)
   expect(await get('other')).toBe(MISS)
   expect([await get('page'), await get('session:1')]).toEqual([MISS, SESSION])
+})
+
+const DISK_FAULTS: Readonly<Record<string, (host: Host) => void>> = {
+  full: ({ disk }) => {
+    disk.isTakenByOthers = true
+  },
+  stalled: (host) => {
+    host.syncDelayMs = [600_000, 600_000]
+  },
+}
+
+test.each(
+  ([1, 3] as const).flatMap((count) =>
+    Object.keys(DISK_FAULTS).map((fault) => [count, fault] as const),
+  ),
+)('an expired session is not served by %i servers whose disks are %s', async (count, fault) => {
+  const { cluster, ask, get } = await started(count)
+  const expiring = keys('session:short:', 30).map((key, at) => `set ${key} 0 ${at + 1} 1\r\nx\r\n`)
+  await ask(`${expiring.join('')}set session:idle 0 35 5\r\nalice\r\nmn\r\n`, 'MN\r\n')
+  for (const host of cluster.hosts) DISK_FAULTS[fault]?.(host)
+  await ask(set('session:2', 'x'.repeat(48_500))) // uses the reserve
+  expect(await get('session:idle')).toContain('alice')
+  await cluster.pass(38_000)
+  const reads = [
+    'get session:idle',
+    'gat 0 session:idle',
+    'mg session:idle v',
+    'mg session:idle v T0',
+  ]
+  for (const server of cluster.servers) {
+    for (const read of reads)
+      expect(await ask(`${read}\r\n`, '\r\n', server)).toMatch(/^SERVER_ERROR /)
+  }
+  expect(await get('session:1')).toBe(SESSION)
 })
 
 test('the servers of another shard do not serve a page whose new value cannot be logged', async () => {

@@ -55,7 +55,7 @@ export class Timekeeper {
     const isDue = machine.isAnyDue(logTimeMs)
     if (raft.role !== 'leader' || this.#options.files.loss !== null) return
     if (this.isStopped) {
-      if (isDue) this.#options.emptyCache() // its items would be served after their expiry
+      if (isDue) this.#options.emptyCache() // reads of its expired items would fail
       return
     }
     if (isDue || ageMs >= IDLE_MS) raft.propose({ kind: 'time' })

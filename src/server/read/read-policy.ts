@@ -27,6 +27,8 @@ const AGE_MAX_MS = 2_000
 
 export const WHY_STALE = 'out of disk space: the cached value may be outdated'
 const WHY_UNWRITABLE = 'the disk has failed or is read-only: the cached value may be outdated'
+export const WHY_EXPIRED =
+  'the item has expired, but the disks cannot record that: check their space'
 export const WHY_STALLED =
   'the read has to wait for the log, which has stalled: check the disks of the servers'
 
@@ -83,7 +85,7 @@ export interface ReadFacts {
   isDelegatedTo(client: ClientPace): boolean
   /** Whether this follower applies committed entries promptly. */
   keepsUp(): boolean
-  /** Whether the leader cannot log even the time, so that nothing expires. */
+  /** Whether the leader cannot log even the time, so that no wait for an expiry would end. */
   isTimeStopped(): boolean
   /** Whether invalidations of evictable keys wait for disk space; see stale-cache.ts. */
   isCacheSuspected(): boolean
@@ -186,6 +188,8 @@ export class ReadPolicy {
     if (this.itemsFor(key)) return 'now'
     if (this.#isSuspected(key))
       return { refusal: this.#facts.hasDiskFailed() ? WHY_UNWRITABLE : WHY_STALE }
+    // A miss could be contradicted by a later leader, whose time may be earlier.
+    if (this.#facts.isTimeStopped() && !this.mayPinKey(key)) return { refusal: WHY_EXPIRED }
     const { appliedIndex } = this.#facts.state.machine
     // On a shared connection, each further wait would also delay the reads of other keys.
     if (this.#stalledIndex === appliedIndex) return { refusal: WHY_STALLED }
@@ -258,8 +262,7 @@ export class ReadPolicy {
 
   #mayBeOverdue(timeMs: number): boolean {
     const { machine } = this.#facts.state
-    if (timeMs - machine.timeMs <= AGE_MAX_MS || !machine.mayBeDue(timeMs)) return false
-    return !this.#facts.isTimeStopped()
+    return timeMs - machine.timeMs > AGE_MAX_MS && machine.mayBeDue(timeMs)
   }
 
   // ---------------------------------------------------------------- the whole shard
@@ -278,6 +281,7 @@ export class ReadPolicy {
   }
 
   #isAnyOverdue(sinceMs: number): boolean {
+    if (this.#facts.isTimeStopped()) return false // backups must work on a full disk
     const timeMs = Math.min(sinceMs, this.#facts.raft.logTimeMs) // the estimate may be corrected
     return this.#mayBeOverdue(timeMs) && this.#facts.state.machine.isAnyDue(timeMs)
   }

@@ -5,6 +5,7 @@ import type { StateMachine } from '../../../../src/server/keystore/state-machine
 import {
   type ConfirmedBy,
   ReadPolicy,
+  WHY_EXPIRED,
   WHY_STALE,
   WHY_STALLED,
 } from '../../../../src/server/read/read-policy.ts'
@@ -138,7 +139,7 @@ test.each<[Row, string | null, string | null]>([
   [{ hasFill: true, isLeader: false }, null, 'applied'],
   [{ lagMs: 2_000 }, 'applied', 'applied'],
   [{ lagMs: 2_001 }, null, 'applied'],
-  [{ lagMs: 2_001, isTimeStopped: true }, 'applied', 'applied'],
+  [{ lagMs: 2_001, isTimeStopped: true }, null, 'applied'],
   [{ isFlushPending: true }, null, 'applied'],
   [{ isSuspected: true }, null, null],
   [{ isInTransit: true }, 'transit', 'transit'],
@@ -147,9 +148,10 @@ test.each<[Row, string | null, string | null]>([
   const { policy, sourceOf } = policyOf(row)
   expect([sourceOf('page'), sourceOf('page', true)]).toEqual([confirmed, local])
   expect(sourceOf('session')).toBe('applied')
-  const otherwise = row.isSuspected ? { refusal: WHY_STALE } : WAIT
+  const refusal = row.isSuspected ? WHY_STALE : row.isTimeStopped && WHY_EXPIRED
+  const otherwise = refusal ? { refusal } : WAIT
   expect(policy.forKey('page')).toEqual(confirmed ? 'now' : otherwise)
-  expect(policy.forKeys(['session', 'page'])).toEqual(confirmed || row.isSuspected ? 'now' : WAIT)
+  expect(policy.forKeys(['session', 'page'])).toEqual(confirmed || refusal ? 'now' : WAIT)
 })
 
 test.each<[Row, string]>([
