@@ -60,6 +60,8 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/session-locks',
     'simulation/cache/cache-mode',
     'simulation/cache/refused-sets',
+    'simulation/token/missed-invalidations',
+    'e2e/held-port',
     'simulation/volatile/volatile-cache',
     'simulation/volatile/persistent-sessions',
     'e2e/key-forms',

@@ -4,6 +4,7 @@
  * Clients wait out a short outage, because an error may log a user out. After that, they get the cause as
  * an error. A failed start still ends the process, so that the service manager notices it and tries again.
  */
+
 import { explain } from '../../src/admin/explain.ts'
 import { DiskStall } from '../../src/io/disk-stall.ts'
 import { closeInherited } from '../../src/io/inherited-connections.ts'
@@ -13,6 +14,7 @@ import type { ListenPoint } from '../../src/io/listen-points.ts'
 import { defaultsOf } from '../../src/options/table.ts'
 import { HeldSockets } from '../../src/server/memcached/held-sockets.ts'
 import { forgetFailedStarts, hasFailedStart, recordFailedStart } from './failed-starts.ts'
+import { InheritedPort } from './held-port.ts'
 import { io } from './io.ts'
 import { EXIT_CONFIG } from './launch.ts'
 import { isLocalService, publishAddress } from './local-service.ts'
@@ -32,6 +34,7 @@ const WHY_STALLED = "the disk of its data directory has stalled: see the system'
 
 export class StartWatch {
   readonly sockets: HeldSockets
+  readonly port = new InheritedPort()
   /** The server has to start with this network and this disk. */
   readonly io: Io
   /** The default applies until the options have been read. */
@@ -102,6 +105,8 @@ export class StartWatch {
     const warn = (_: object, text: string): void => printError(`${text}\n`)
     const [first] = this.#points
     if (isLocalService && first && !this.#isRefusing) publishAddress({ warn }, first)
+    // On a socket, the record of the failed starts has taken the place of the port's.
+    if (isLocalService) this.port.recordRefusal()
     this.#isRefusing = true
     await this.sockets.refuse(explain(cause))
     closeInherited()

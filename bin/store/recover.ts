@@ -98,6 +98,9 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
         ]
       : []),
     `  - Entries after ${commitIndex} may never have been acknowledged; they become committed.`,
+    ...(recovery.emptiesCache
+      ? ['  - The cache is emptied, because it may be outdated. Kept keys stay.']
+      : []),
     `  - The ${shard ? 'shard' : 'cluster'} continues as ${newClusterId}, with only this server. Do not start other members of`,
     `    ${clusterId} until their data directories are moved away.`,
     `    ${renderAdvice(OLD_MEMBERS, recovery.kind)}`,

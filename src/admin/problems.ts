@@ -126,7 +126,7 @@ const DEFINITIONS = {
     summary: 'The disk has failed or is read-only',
     impact: 'reads of kept keys, backups and a volatile cache continue, other requests are refused',
     advice:
-      'Do not stop the server yet. Run raftcached backup FILE with a file on another disk, and then repair the disk. Once its data is writable and complete, the server exits so that its service manager restarts it. If you have to stop it for the repair, clear the cached keys afterwards, unless the cache is volatile.',
+      'Do not stop the server yet. Run raftcached backup FILE with a file on another disk, and then repair the disk. Once its data is writable and complete, the server exits so that its service manager restarts it.',
   },
   /** The cluster accepts no writes until it has a second server. */
   singleVoter: {

@@ -2,19 +2,17 @@
 
 import type { ClusterAccess } from '../admin/cluster.ts'
 import type { Token } from '../protocol/cluster/token.ts'
-import { ClusterPeer } from '../transfer/memcached/peer.ts'
 import { REMOVED_FILE } from './data.ts'
 import type { Departure } from './departure.ts'
 import { planDeparture, planServiceDeparture } from './departure.ts'
 import { changeSetting, forgetCluster, saveToken } from './membership.ts'
-import { DATA_DIRECTORY, ENVIRONMENT_FILE, SERVICE, SOCKET, WORLD_READABLE } from './names.ts'
+import { DATA_DIRECTORY, SERVICE, SOCKET, WORLD_READABLE } from './names.ts'
 import { runProcedure } from './procedure.ts'
 import { beginProcedure, finishProcedure } from './progress.ts'
 import type { ProcedureRun } from './run.ts'
 import { serviceAccess, stopLocalBackups, stopService } from './service.ts'
 import type { HostState } from './state.ts'
 
-const CACHE_SURVIVES = `Cached keys still survive a restart, so they can be stale after an outage. To prevent that, add RAFTCACHED_PERSIST_SESSIONS=1 to ${ENVIRONMENT_FILE}, and restart the service.`
 const ALONE = 'This is the last machine of its cluster.'
 
 type LeaveStep = 'plan' | 'remove' | 'stop' | 'forget' | 'runAlone' | 'report' | 'finish'
@@ -93,10 +91,6 @@ async function runAlone(run: ProcedureRun, { isSocketActive }: HostState): Promi
   await (isSocketActive ? run.host.restart(SERVICE) : run.host.start(SERVICE))
   const local = await serviceAccess(run)
   await changeSetting(run, local, 'growth off')
-  if (
-    (await run.askStats(run.using(new ClusterPeer(local)), 'settings')).get('cache_mode') === 'on'
-  )
-    run.operator.note(CACHE_SURVIVES)
   run.operator.say(
     `${ALONE} It goes on as a single server, with all items.\nNext: run raftcached invite or raftcached join, to be in a cluster again.`,
   )

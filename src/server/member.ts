@@ -374,6 +374,7 @@ export class Member {
       requestTimeoutMs,
       metrics: gateway.metrics,
       ...replicaSettingsOf(this.#options),
+      servedMs: this.#options.servedMs,
       isUnconfirmed: this.#state.arrival.isUnconfirmed === true,
       protocolOf: (id) => this.#peers.protocolOf(id),
       life: this.#peers.life,
@@ -394,6 +395,7 @@ export class Member {
       onSettled: () => {
         clients.flushes.run()
         gateway.cacheFlushes.runDue()
+        this.#options.portWatch.updateMark()
       },
       onChange: () => this.#onReplicaChange(),
       onFailure,

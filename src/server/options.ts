@@ -13,6 +13,17 @@ import type { MembershipRules } from './members/membership.ts'
 import type { RaftTiming } from './raft/raft.ts'
 import type { Preloaded } from './replica/preload.ts'
 
+/** Sockets that a service manager keeps open between processes. The times are infinite if unknown. */
+export interface HeldPort {
+  /** When a process last called `recordServed` at these sockets. */
+  servedMsAgo(): number
+  /** When the machine booted, provided that all clients run on it, and its shutdown ended the previous process. */
+  bootedMsAgo(): Promise<number>
+  recordServed(): void
+  /** Makes the next process take the port for closed. */
+  recordRefusal(): void
+}
+
 export interface ServerOptions {
   readonly io: Io
   readonly logger: Logger
@@ -57,6 +68,10 @@ export interface ServerOptions {
   readonly isOnlyAddress?: boolean
   /** Whether a service manager keeps the clients' sockets open during a restart. */
   readonly areSocketsKept?: boolean
+  /** See service/port-watch.ts. */
+  readonly heldPort?: HeldPort | undefined
+  /** Whether the machine has had a server, although the data directory may be empty. */
+  readonly hasLostData?: boolean | undefined
   /** Whether the previous start has failed. A member then relays nothing, which would hide the cause. */
   readonly followsFailure?: boolean | undefined
   /** See preload.ts. */

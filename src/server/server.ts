@@ -37,6 +37,7 @@ import { Audit } from './service/audit.ts'
 import { Backups } from './service/backup.ts'
 import { ClientGateway } from './service/client-gateway.ts'
 import type { OpenTunnel } from './service/client-services.ts'
+import { type PortHistory, PortWatch, readPortHistory } from './service/port-watch.ts'
 import { Reports } from './service/reports.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
@@ -61,6 +62,7 @@ export class Server {
   readonly #transport: PeerTransport
   readonly #clients: Clients
   readonly #admission: Admission
+  readonly #portWatch: PortWatch
   /** Undefined unless it is a member of a token cluster. */
   readonly #relayServer: RelayServer | undefined
   /** Undefined without `--peers`. */
@@ -82,7 +84,13 @@ export class Server {
   /** Whether `stop` has ended, so that another process can open the data directory. */
   hasUnlocked = false
 
-  private constructor(options: ServerOptions, lock: FileLock, found: Found, admission: Admission) {
+  private constructor(
+    options: ServerOptions,
+    lock: FileLock,
+    found: Found,
+    admission: Admission,
+    history: PortHistory,
+  ) {
     this.#admission = admission
     this.#options = options
     this.#lock = lock
@@ -94,13 +102,17 @@ export class Server {
     this.users = options.users ?? null
     const gateway = new ClientGateway({
       io,
+      logger,
       requestTimeoutMs: options.requestTimeoutMs,
       admission,
       flags: options.flags,
       hasToken: options.token !== undefined,
       whyNoReplica: () => this.#member.whyNoReplica,
+      serverId: () => this.id,
+      onMissed: () => this.#portWatch.updateMark(),
     })
     this.gateway = gateway
+    this.#portWatch = new PortWatch(options, history, gateway)
     if (options.token) {
       this.#relayServer = new RelayServer({
         io,
@@ -188,7 +200,8 @@ export class Server {
     )
     admission.onChange = () =>
       admission.isServing ? this.gateway.resumeWaiting() : this.#clients.destroy()
-    this.#member = this.#createMember(found)
+    const hasServed = history.isStale !== null && found.identity.clusterId !== null
+    this.#member = this.#createMember(found, hasServed ? { servedMs: history.servedMs } : {})
     this.#strangers = this.#createStrangerWatch()
   }
 
@@ -235,7 +248,8 @@ export class Server {
     const hasFormerData =
       options.peerList !== undefined && (await hasRenewedData(io.disk, directory))
     const found: Found = { ...identified, known, hasFormerData }
-    const server = new Server(options, lock, found, admission)
+    const history = await readPortHistory(options, found.arrival)
+    const server = new Server(options, lock, found, admission, history)
     onCreated?.(server)
     server.#beginRelay(found)
     await server.#listen().catch(async (error) => {
@@ -261,7 +275,10 @@ export class Server {
   }
 
   async #openPorts(): Promise<void> {
-    if (!this.#isStopped) this.#listening ??= this.#clients.listen()
+    if (!this.#isStopped && !this.#listening) {
+      this.#portWatch.opening()
+      this.#listening = this.#clients.listen()
+    }
     await this.#listening
   }
 
@@ -343,6 +360,7 @@ export class Server {
       clients: this.#clients,
       admission: this.#admission,
       relayServer: this.#relayServer,
+      portWatch: this.#portWatch,
       httpPort: () => this.#httpPort,
       onReleased: (shard?: number) => this.#move(shard),
       onRedundant: (members: Token['members']) => this.#joinAsNew(members),
@@ -521,9 +539,11 @@ export class Server {
     await this.#member.retire()
     await this.#member.replica?.admin.transferLeadership()
     await Promise.all([this.#clients.drain(this.#drainMs), this.drainOthers()])
+    this.gateway.missed.stop()
     this.gateway.relay?.end()
     await this.#member.stop()
     this.#clients.destroy()
+    await this.#portWatch.close()
     this.#relayServer?.close()
     await this.#member.close()
     await this.#lock.release()
@@ -537,9 +557,11 @@ export class Server {
   async abandonStart(): Promise<void> {
     if (this.#isStopped) return
     this.#isStopped = true
-    if (!this.#listening) return
-    await this.#releaseClients()
-    await this.#clients.drain(this.#drainMs)
+    if (this.#listening) {
+      await this.#releaseClients()
+      await this.#clients.drain(this.#drainMs)
+    }
+    await this.#portWatch.close()
   }
 
   /** Takes the slow steps of a stop while the ports are still open. */
@@ -555,6 +577,7 @@ export class Server {
     const { keepsConnections } = this
     const drained = this.#relayServer?.drain()
     await this.#listening?.catch(() => {})
+    this.#portWatch.closing()
     await this.#clients.close()
     // A removed server could only answer with errors, while new clients wait for its successor.
     if (!this.replica?.isRemoved) {

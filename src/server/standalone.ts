@@ -12,8 +12,7 @@ import type { Logger } from '../io/logger.ts'
 import { type Advice, advise, renderAdvice, subcommand } from '../options/advice.ts'
 import {
   areSameLists,
-  coversPrefix,
-  keptEntriesOf,
+  hasDeclaredCache,
   NO_EVICTION,
   protocolForLists,
   STILL_EVICTS,
@@ -33,6 +32,7 @@ import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { counted } from '../protocol/words.ts'
 import { type LoggedCache, removalsOfCache } from './cache/volatile/logged-cache.ts'
+import { describeEmptying, hasDisposableCache, sparesSessions } from './keystore/emptying.ts'
 import { type Arrival, checkLocation } from './log/fingerprint.ts'
 import { type Identity, loadIdentity } from './log/identity.ts'
 import { VoteCorruptError, VoteFile, VoteMissingError } from './log/vote-file.ts'
@@ -43,6 +43,7 @@ import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { Config, ServerId } from './raft/types.ts'
 import { createCluster } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
+import type { PortWatch } from './service/port-watch.ts'
 import { SettingError } from './setting-error.ts'
 import { corruptionError } from './snapshots/only-copy.ts'
 import type { SheddingRules } from './snapshots/shedding.ts'
@@ -123,6 +124,12 @@ export function sheddingOf(options: StartOptions, limitBytes: number): SheddingR
   return { limitBytes, listsAfter: (logged = {}) => listsWith(logged, options, tooMany) }
 }
 
+/** What is known from before a start. */
+interface Earlier {
+  readonly loggedCache?: LoggedCache | undefined
+  readonly portWatch?: Pick<PortWatch, 'cause'>
+}
+
 /** Elects this server, and commits its current address, protocol version and settings. */
 export async function lead(
   io: Io,
@@ -131,7 +138,7 @@ export async function lead(
   options: StartOptions,
   logger: Logger,
   protocol: number = PROTOCOL,
-  loggedCache?: LoggedCache,
+  { loggedCache, portWatch }: Earlier = {},
 ): Promise<void> {
   const { raft, admin, proposer } = replica
   const complete = (step: () => Changed): Promise<void> => repeatUntilDone(io, step)
@@ -168,16 +175,23 @@ export async function lead(
   const lists = next.eviction ?? NO_EVICTION
   const isVolatile = options.isVolatile === true && lists.evict.length > 0
   const { persistsSessions = false } = options
-  if (isVolatile) {
+  const sparesPossible = isVolatile ? persistsSessions : sparesSessions(next)
+  const removeCache = async (): Promise<number> => {
     const countBefore = items.count
-    for (const line of removalsOfCache(replica.machine, lists, persistsSessions, loggedCache)) {
+    for (const line of removalsOfCache(replica.machine, lists, sparesPossible, loggedCache)) {
       await complete(() => ({ isDone: replica.proposeInternal(line, 1), why: 'the log is busy' }))
     }
     await applied()
-    const removed = `the volatile cache has removed ${counted(countBefore - items.count, 'evictable item')} from the disk`
-    if (items.count < countBefore) logger.warn({}, removed)
-    const keepsNothing = keptEntriesOf(lists).length === 0 && coversPrefix(lists.evict, '')
-    if (keepsNothing && !persistsSessions) logger.warn({}, NOTHING_KEPT)
+    return countBefore - items.count
+  }
+  const cause = !isVolatile && hasDisposableCache(next) && portWatch?.cause
+  if (cause && (await removeCache()) > 0)
+    logger.warn({ cause }, `emptied the cache, ${describeEmptying(cause, 'this server')}`)
+  if (isVolatile) {
+    const count = await removeCache()
+    const removed = `the volatile cache has removed ${counted(count, 'evictable item')} from the disk`
+    if (count > 0) logger.warn({}, removed)
+    if (!hasDeclaredCache(lists) && !persistsSessions) logger.warn({}, NOTHING_KEPT)
   } else if (options.isVolatile) logger.warn({}, `${volatileFlagOf(options)} ${NOTHING_VOLATILE}`)
   if (!areSameAtStart(next, raft.config)) {
     const isNew = items.count === 0 && raft.config.eviction === undefined

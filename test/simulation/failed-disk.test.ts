@@ -1,7 +1,7 @@
 /** A standalone server whose disk has become read-only. */
 import { expect, test, vi } from 'vitest'
 import type { StartOptions } from '../../src/protocol/cluster/start-options.ts'
-import { isMarkedStale } from '../../src/server/log/stale-mark.ts'
+import { DISK_MARK, isMarkedStale } from '../../src/server/log/stale-mark.ts'
 import { startVolatile } from './harness/clusters/volatile-server.ts'
 import { set } from './harness/clusters/with-proxy.ts'
 
@@ -49,6 +49,17 @@ test.each(MODES)('with %s, it serves from memory, and returns with its disk', as
   expect(exits).toHaveLength(1)
   expect(await ask('mg page v\r\nmg session:1 v\r\n')).toBe('EN VA 5 alice')
   expect(await ask(set('session:3', 'eve'))).toBe('STORED')
+})
+
+test('the log says why a durable cache is emptied after the repair', async () => {
+  const { cluster, server, ask, disk } = await started({ isVolatile: false })
+  const warnings: string[] = []
+  server.onWarning = (_, message) => void warnings.push(message)
+  disk.failsWith = 'EROFS'
+  await ask('delete page\r\n')
+  disk.failsWith = null
+  await cluster.pass(3_000)
+  expect(warnings.filter((line) => line.startsWith('emptying the cache'))).toHaveLength(1)
 })
 
 test('a backup succeeds although it is the first write to fail', async () => {
@@ -121,5 +132,5 @@ test('a stop right after the repair marks the cache as stale', async () => {
   disk.failsWith = null
   void server.server?.stop()
   await cluster.pass(3_000)
-  expect(await isMarkedStale(server.host.disk, 'data')).toBe(true)
+  expect(await isMarkedStale(server.host.disk, 'data', DISK_MARK)).toBe(true)
 })

@@ -9,7 +9,7 @@ import {
   inheritSockets,
   isInherited,
 } from '../../../src/io/inherited-sockets.ts'
-import { addressText, isWildcardAddress } from '../../../src/io/io.ts'
+import { addressText, isLoopback, isWildcardAddress } from '../../../src/io/io.ts'
 import { idOf } from '../../../src/io/run-program.ts'
 import { socketAddress } from '../../../src/io/unix-address.ts'
 import { PORT_STEP } from '../../../src/options/defaults.ts'
@@ -123,6 +123,7 @@ async function serve(
   const predecessor = Predecessor.find(logger)
   const start = { directory, hasPredecessor: predecessor !== null }
   if (startWatch) startWatch.hasPredecessor = start.hasPredecessor
+  if (startWatch) startWatch.port.isLocal = listen.every(({ host }) => isLoopback(host))
   const role = await serveRoleOf(flags, listen, client, logger, start)
   const startedEmptyIn = isLocalService ? await watchEmptyStart(io.disk, logger, directory) : null
   // memcached stops gracefully on this signal, whereas Node would open its debugger port.
@@ -148,6 +149,8 @@ async function serve(
         beforeOpen: () =>
           assertFree(hport ? [...ownAddresses, { host: hip, port: hport }] : ownAddresses, ownPath),
         areSocketsKept,
+        heldPort: areSocketsKept ? startWatch?.port : undefined,
+        hasLostData: Boolean(startedEmptyIn?.()),
         backlog: flags.listenBacklog,
         idleTimeoutMs: 1_000 * idleTimeoutS(flags),
       },

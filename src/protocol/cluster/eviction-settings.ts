@@ -246,6 +246,12 @@ export function isEvicting(settings: EvictionLists | undefined): settings is Evi
   return settings !== undefined && settings.evict.length > 0
 }
 
+/** Whether some keys are evictable and others are not. In a store that keeps nothing, any key may be a session. */
+export function hasDeclaredCache(lists: EvictionLists): boolean {
+  const keepsNothing = keptEntriesOf(lists).length === 0 && coversPrefix(lists.evict, '')
+  return lists.evict.length > 0 && !keepsNothing
+}
+
 export function isNewer(
   settings: EvictionSettings | undefined,
   than: EvictionSettings | undefined,

@@ -23,4 +23,6 @@ export const SINCE = {
   variableForms: 19,
   /** A server repeats a flush that the leader has refused because it counts its items. */
   repeatedFlushes: 19,
+  /** The log lines of empty-lines.ts, `followsOutage` in votes, and `cache` in a relay's reports. */
+  outages: 19,
 } as const

@@ -25,6 +25,7 @@ export const OPTIONS = {
   no_memory: null,
   no_disk: null,
   evict_all: null,
+  missed: null,
   base64: null,
 } as const
 export type OptionName = keyof typeof OPTIONS
@@ -81,6 +82,7 @@ const TABLE = {
       'no_memory',
       'no_disk',
       'evict_all',
+      'missed',
       'base64',
     ],
     effect: 'removes',
@@ -145,6 +147,8 @@ export const INTERNAL_VERBS = [
   'sweep',
   'flush_range',
   'flushed',
+  'empty',
+  'empty_step',
 ] as const
 export type LogVerb = Verb | (typeof INTERNAL_VERBS)[number]
 

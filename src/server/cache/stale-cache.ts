@@ -10,15 +10,20 @@
  * After a failure of the disk, the refusals last until the restart, and disk-return.ts sets the mark.
  */
 import type { Io } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import type { FileWatch } from '../log/file-watch.ts'
 import type { LogEntry } from '../log/record.ts'
-import { markStale } from '../log/stale-mark.ts'
+import { DISK_MARK, markStale } from '../log/stale-mark.ts'
 import type { Raft } from '../raft/raft.ts'
+
+const EMPTYING =
+  'emptying the cache, because the disk is too full to record its changes, or has failed before; kept keys stay'
 
 export interface StaleCacheOptions {
   readonly io: Io
+  readonly logger: Logger
   readonly directory: string
   readonly raft: Raft<LogEntry>
   readonly state: AppliedState
@@ -77,6 +82,10 @@ export class StaleCache {
 
   /** Call it just before proposing `EVICT_ALL`. */
   emptying(): void {
+    const { logger, state } = this.#options
+    const { appliedIndex, items } = state.machine
+    const isRepeated = this.#isEmptying || this.#emptiedIndex > appliedIndex
+    if (!isRepeated && items.evictable?.bytes) logger.warn({}, EMPTYING)
     this.#isEmptying = true
   }
 
@@ -109,7 +118,7 @@ export class StaleCache {
 
   async #mark(isWanted: boolean): Promise<void> {
     const { io, directory } = this.#options
-    await markStale(io.disk, directory, isWanted)
+    await markStale(io.disk, directory, DISK_MARK, isWanted)
     this.#isMarked = isWanted
   }
 }

@@ -17,8 +17,10 @@
  * The normal results of a crash are not corruption: a torn write after the last seal, vote copies
  * that differ, or a temporary file. Bad padding in the vote file is only a note, as it is unused.
  */
+
 import type { Disk } from '../../io/io.ts'
 import { commandsIn, isCanonical } from '../../protocol/commands/commands.ts'
+import { EMPTY_STEP, OUTAGE_NOOP, parseEmpty } from '../../protocol/commands/empty-lines.ts'
 import { isKnownMigrationLine } from '../../protocol/commands/migration-lines.ts'
 import { isRemovalLine } from '../../protocol/commands/removal-lines.ts'
 import { isRunLine } from '../../protocol/commands/session-lines.ts'
@@ -334,7 +336,12 @@ function describeGap({ base, before }: Beginning): string {
 function checkEntry({ body, config }: LogEntry): string | null {
   if (config || isRaftEntry(body)) return null
   const isKnown = (part: Buffer) =>
-    isCanonical(part) || isRunLine(part) || isKnownMigrationLine(part) || isRemovalLine(part)
+    isCanonical(part) ||
+    isRunLine(part) ||
+    isKnownMigrationLine(part) ||
+    isRemovalLine(part) ||
+    parseEmpty(part) !== null ||
+    part.equals(EMPTY_STEP)
   const unknown = commandsIn(body).find((part) => !isKnown(part))
   if (!unknown) return null
   const text = unknown.toString('latin1', 0, 20)
@@ -343,7 +350,7 @@ function checkEntry({ body, config }: LogEntry): string | null {
 
 function isRaftEntry(body: Buffer): boolean {
   const text = body.toString('latin1', 0, 20)
-  return text === 'noop\r\n' || text === 'time\r\n'
+  return text === 'noop\r\n' || text === 'time\r\n' || body.equals(OUTAGE_NOOP)
 }
 
 function describeVote({ term, vote }: HardState): string {

@@ -1,4 +1,5 @@
 /** The replicated state of cache mode. Its fields are disk format. Pure. */
+import type { Emptying } from './emptying.ts'
 
 export interface CacheState {
   /** Added to each log index when sequence numbers are derived from it. */
@@ -9,6 +10,10 @@ export interface CacheState {
   readonly dueFlushMs: number
   /** Log time until which the periodic sweeps pause after a large flush. Since protocol 18. */
   readonly sweepsAtMs?: number
+  /** The latest automatic flushes. Since protocol 19, like the next field. */
+  readonly emptied?: readonly Emptying[]
+  /** The first hash that such a flush has yet to reach, while it takes steps. */
+  readonly emptiesFrom?: number
 }
 
 export const NO_CACHE_STATE: CacheState = { skippedIndexes: 0, flushAtMs: 0, dueFlushMs: 0 }

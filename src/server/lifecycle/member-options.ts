@@ -1,4 +1,5 @@
 /** What a member receives from its server, and the settings that it passes on to its replica. */
+
 import type { PeerTransport } from '../../auth/peer-transport.ts'
 import { DEFAULT_RULES } from '../../options/defaults.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
@@ -11,6 +12,7 @@ import type { ReplicaOptions } from '../replica/open.ts'
 import type { Administration } from '../service/administration.ts'
 import type { Admission } from '../service/admission.ts'
 import type { ClientGateway } from '../service/client-gateway.ts'
+import type { PortWatch } from '../service/port-watch.ts'
 import type { Reports } from '../service/reports.ts'
 import { sheddingOf } from '../standalone.ts'
 
@@ -22,6 +24,9 @@ export interface MemberOptions extends ServerOptions {
   readonly clients: Clients
   readonly admission: Admission
   readonly relayServer: RelayServer | undefined
+  readonly portWatch: PortWatch
+  /** See `ReplicaOptions`. */
+  readonly servedMs?: number | undefined
   /** The HTTP port to advertise; 0 if there is none. */
   readonly httpPort: () => number
   /** Called when the server has been released from its shard and should join another. */

@@ -80,16 +80,9 @@ export class Startup {
       throw error
     })
     if (exits.isHalted) return
+    const earlier = { loggedCache: preloaded?.loggedCache, portWatch: this.#options.portWatch }
     if (standalone && state.replica)
-      await lead(
-        io,
-        state.replica,
-        state.self,
-        standalone,
-        logger,
-        protocol,
-        preloaded?.loggedCache,
-      )
+      await lead(io, state.replica, state.self, standalone, logger, protocol, earlier)
     // A growing server is the only voter, so its clients need not wait for an election timeout.
     else if (state.isSoleVoter) state.replica?.admin.campaign()
     if (peerList && startOptions && state.replica && state.isSoleVoter)

@@ -194,7 +194,7 @@ interface EntryLike {
 /** Commands that modify no item. */
 export const BOOKKEEPING = ['noop', 'time', 'open', 'by', 'void']
 /** A leader's own lines that remove items. */
-const REMOVALS = ['wipe', 'evict', 'sweep', 'flush_range', 'flushed']
+const REMOVALS = ['wipe', 'evict', 'sweep', 'flush_range', 'flushed', 'empty', 'empty_step']
 
 /**
  * Whether a follower accepts these entries; if not, it treats them as lost in transit. Entries

@@ -4,6 +4,7 @@
  *
  * A directory that is a copy (log/fingerprint.ts) may start, and its peers then decide (clone-rules.ts).
  */
+
 import type { Disk } from '../../io/io.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { originOf } from '../../protocol/cluster/cluster-id.ts'
@@ -11,6 +12,7 @@ import { SettingError } from '../setting-error.ts'
 import { deleteFingerprint } from './fingerprint.ts'
 import { identityIn } from './identity.ts'
 import { splitFilesIn } from './split-files.ts'
+import { PORT_MARK } from './stale-mark.ts'
 
 /** The server was removed on request. A service manager must not bring it back. */
 export const REMOVED_MARKER = 'removed'
@@ -100,7 +102,7 @@ export async function prepareDirectory(
   directory: string,
   cluster: string | undefined,
 ): Promise<void> {
-  if (cluster !== undefined) await setAsideIfMarked(disk, directory)
+  if (cluster !== undefined) await setAsideIfMarked(disk, directory, cluster)
   const marks = await marksIn(disk, directory)
   // A recovery by 0.6.0 has left the mark of a removal in place, and such a server may have run alone since.
   if (cluster === undefined && !marks.superseded) return
@@ -123,13 +125,17 @@ export function isServerFile(name: string): boolean {
 }
 
 /** The marker goes last, so that the next start completes an interrupted move. */
-async function setAsideIfMarked(disk: Disk, directory: string): Promise<void> {
+async function setAsideIfMarked(disk: Disk, directory: string, cluster: string): Promise<void> {
   const name = await disk.readFile(`${directory}/${SET_ASIDE_MARKER}`)
   if (!name) return
   const aside = `${directory}/${name}`
   await disk.makeDirectory(aside)
+  // The applications of a former member have run without their cluster, which the mark has to tell.
+  const wasMember = originOf((await identityIn(disk, directory))?.clusterId ?? '') === cluster
+  const staying = wasMember ? Object.values(PORT_MARK) : []
   for (const file of await disk.list(directory)) {
-    if (isServerFile(file)) await disk.rename(`${directory}/${file}`, `${aside}/${file}`)
+    if (isServerFile(file) && !staying.includes(file))
+      await disk.rename(`${directory}/${file}`, `${aside}/${file}`)
   }
   await disk.syncDirectory(aside)
   await disk.syncDirectory(directory)

@@ -51,6 +51,8 @@ export interface Arrival {
   readonly settlement: Settlement
   /** A standalone server has accepted a directory that may be a copy, without any confirmation. */
   readonly isUnconfirmed?: boolean
+  /** Whether the copy is on another machine than the original was. */
+  readonly isElsewhere?: boolean
 }
 
 /** Checks whether the directory has moved. If not, updates the recorded boot and machine. */
@@ -69,7 +71,11 @@ export async function checkLocation(io: Io, directory: string): Promise<Arrival>
   // name, which is compared after the next boot.
   const isChanged = known.boot !== now.boot || known.machine !== now.machine
   if (why === null && isChanged) await tryWriteFingerprint(io, directory, known)
-  return { why, settlement: known }
+  return {
+    why,
+    settlement: known,
+    ...(why !== null && isElsewhere(known, now) && { isElsewhere: true }),
+  }
 }
 
 /** Whether a start would treat the directory as a possible copy. Changes no file. */
@@ -101,8 +107,11 @@ export function whyMoved(known: Fingerprint, now: Fingerprint): string | null {
   if (known.boot !== '' && known.boot === now.boot) {
     return known.device === now.device ? null : 'it is on another device'
   }
-  const isElsewhere = known.machine !== '' && now.machine !== '' && known.machine !== now.machine
-  return isElsewhere ? 'it is on another machine' : null
+  return isElsewhere(known, now) ? 'it is on another machine' : null
+}
+
+function isElsewhere(known: Fingerprint, now: Fingerprint): boolean {
+  return known.machine !== '' && now.machine !== '' && known.machine !== now.machine
 }
 
 /** Records the directory's current location as its confirmed one. */

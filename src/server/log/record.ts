@@ -16,6 +16,7 @@
 import { LF, LOWER_A, NINE, NO_BYTES, SPACE, ZERO } from '../../protocol/bytes.ts'
 import { checkedLine, readCheckedLine, seedOf } from '../../protocol/checked-line.ts'
 import { GROUP_COMMANDS_MAX, ITEM_SIZE_BOUNDS } from '../../protocol/commands/commands.ts'
+import { OUTAGE_NOOP } from '../../protocol/commands/empty-lines.ts'
 import { crc32Of } from '../../protocol/crc32.ts'
 import { digitsOf, writeDigits, writeNumber } from '../../protocol/digits.ts'
 import type { Config, Entry, EntryId, Payload } from '../raft/types.ts'
@@ -185,8 +186,9 @@ function bodyOf(payload: Payload): Uint8Array {
     case 'config':
       return Buffer.from(`config ${JSON.stringify(payload.config)}\r\n`)
     case 'noop':
+      return payload.followsOutage ? OUTAGE_NOOP : Buffer.from('noop\r\n')
     case 'time':
-      return Buffer.from(`${payload.kind}\r\n`)
+      return Buffer.from('time\r\n')
   }
 }
 

@@ -11,7 +11,6 @@
 import { asError, type Io, isSystemError } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { DetachedItems } from '../cache/detached-items.ts'
-import type { AppliedState } from '../keystore/applied-state.ts'
 import type { DiskWatch } from '../limits/disk-watch.ts'
 import {
   diskFailed,
@@ -35,7 +34,6 @@ export interface DiskFailuresOptions {
   readonly directory: string
   readonly isStandalone: boolean
   readonly raft: Raft<LogEntry>
-  readonly state: AppliedState
   readonly store: LogStore
   readonly voteFile: VoteFile
   readonly disk: DiskWatch
@@ -135,7 +133,7 @@ export class DiskFailures {
   }
 
   #awaitReturn(error: Error): void {
-    const { io, logger, directory, groupAt, raft, state, keystore, fail } = this.#options
+    const { io, logger, directory, groupAt, raft, keystore, fail } = this.#options
     const why = `the data directory is back, but a write has failed meanwhile (${error.message}): start the server again`
     const onReturn = (): void => fail(new Error(why))
     this.diskReturn = new DiskReturn({
@@ -144,7 +142,6 @@ export class DiskFailures {
       directory,
       groupAt,
       raft,
-      state,
       keystore,
       onReturn,
     })

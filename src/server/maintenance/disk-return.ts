@@ -9,9 +9,8 @@ import type { Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { readOnlyDisk } from '../../io/read-only-disk.ts'
 import { verify } from '../inspect/verify.ts'
-import type { AppliedState } from '../keystore/applied-state.ts'
 import type { LogEntry } from '../log/record.ts'
-import { markStale } from '../log/stale-mark.ts'
+import { DISK_MARK, markStale } from '../log/stale-mark.ts'
 import { newestCopy, readVoteCopies } from '../log/vote-file.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { KeystoreFiles } from '../snapshots/keystore-files.ts'
@@ -21,15 +20,12 @@ const INTERVAL_MS = 500
 const PAUSE_FACTOR = 4
 const PROBE_FILE = 'probe.tmp'
 const PROBE_BYTES = 4_096
-const UNMARKED =
-  'the failed disk cannot record that the cache is outdated: clear the cached keys after the next start'
 
 export interface DiskReturnOptions {
   readonly io: Io
   readonly logger: Logger
   readonly directory: string
   readonly raft: Raft<LogEntry>
-  readonly state: AppliedState
   readonly keystore: KeystoreFiles
   /** The group's directory, below the data directory. */
   readonly groupAt: string
@@ -53,10 +49,7 @@ export class DiskReturn {
     this.#isStopped = true
     this.#timer?.cancel()
     await this.#checking
-    const isMarked = await this.#markIfOwn().catch(() => false)
-    const { logger, state } = this.#options
-    const { machine, isAllCacheVolatile } = state
-    if (!isMarked && machine.items.evictable && !isAllCacheVolatile) logger.warn({}, UNMARKED)
+    await this.#markIfOwn().catch(() => {})
   }
 
   #checkAfter(delayMs: number): void {
@@ -93,7 +86,7 @@ export class DiskReturn {
     if (copies[newestCopy(copies)]?.hardState?.term !== raft.term) return false
     // A repaired disk can return as another device, or as a copy.
     await io.disk.adoptDirectory(directory)
-    await markStale(io.disk, directory, true)
+    await markStale(io.disk, directory, DISK_MARK, true)
     return true
   }
 

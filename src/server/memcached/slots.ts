@@ -2,6 +2,7 @@
  * A slot reserves one reply's position in a connection's reply order. For common requests the slot
  * is also the completion callback, so each request allocates one object and no closure.
  */
+
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { MetaRequest } from '../../protocol/memcached/meta.ts'
 import type { ReplyError } from '../../protocol/memcached/replies.ts'
@@ -9,6 +10,7 @@ import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ReadView } from '../read/read-view.ts'
 import type { Reader } from '../read/reads.ts'
 import type { ClientState, Waiter } from '../requests/writes.ts'
+import type { Invalidated } from '../service/missed-invalidations.ts'
 import { isUnanswered, type NoreplyWrite } from '../service/noreply-writes.ts'
 import type { WriteKind } from '../service/stats.ts'
 import type { Fragment } from './reply-buffer.ts'
@@ -51,6 +53,8 @@ export class WriteSlot extends Slot implements Waiter {
   followsWrites = false
   /** Set if its client does not wait for a reply. */
   unanswered: NoreplyWrite | null = null
+  /** Set if its failure may leave cached values outdated. */
+  invalidated: Invalidated | null = null
   /** Whether it has a `once` line. Its reply then says whether it is provisional. */
   isNumbered = false
   /** The error of the refused `set` that it stands for; null for any other write. */
@@ -110,6 +114,8 @@ export class SetsSlot extends Slot implements Waiter {
   packets: readonly Packet[] | undefined
   /** Set if its client does not wait for a reply. */
   unanswered: NoreplyWrite | null = null
+  /** Set if its failure may leave cached values outdated. */
+  invalidated: Invalidated | null = null
   readonly #owner: SlotOwner
 
   constructor(owner: SlotOwner, client: ClientState) {

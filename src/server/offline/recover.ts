@@ -17,6 +17,7 @@ import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { peerAddressOf } from '../../protocol/cluster/token.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { carryUses } from '../cache/eviction/use-file.ts'
+import { hasDisposableCache } from '../keystore/emptying.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
 import { clearMarks, marksIn, whyOutdated } from '../log/directory-marks.ts'
@@ -53,6 +54,8 @@ export interface Recovery {
   readonly kind: ServerKind
   /** Why the server was not allowed to serve this data; null if it was. */
   readonly whyOutdated: string | null
+  /** Whether the cache is removed, because the lost entries may have invalidated it. */
+  readonly emptiesCache: boolean
   /** What damage has cost such a server; null if there is none. */
   readonly losses: Losses | null
   /** For any other server: how many entries after `lastIndex` are lost to damage. */
@@ -106,7 +109,10 @@ export async function recover(
     const superseded = await files.superseded.read()
     const replaced = superseded && isSuccessor(superseded.by, clusterId) ? superseded.by : clusterId
     const newClusterId = nextEpoch(replaced, serverId)
+    const emptiesCache = hasDisposableCache(machine.config)
     if (isForced) {
+      if (emptiesCache) machine.beginEmptying()
+      while (machine.cache.emptiesFrom !== undefined) machine.continueEmptying()
       const members = [{ ...member, voter: true }]
       const { shard } = config
       const isSharded = shard !== undefined && shard.count > 1
@@ -150,6 +156,7 @@ export async function recover(
       shard: config.shard ?? null,
       kind: serverKindIn(config),
       whyOutdated: whyOutdated(marks),
+      emptiesCache,
       ...survivor,
     }
   } finally {

@@ -55,6 +55,8 @@ export const RAFT_DATAGRAMS = {
     wallMs: isCount,
     /** The voter's wall clock. */
     clockMs: optional(isCount),
+    /** See `RaftOptions.followsOutage`. */
+    followsOutage: optional(isBoolean),
   },
   heartbeat: {
     ...HEARTBEAT,

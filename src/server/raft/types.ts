@@ -42,7 +42,8 @@ export type Payload =
       readonly pace?: Pace | undefined
     }
   | { readonly kind: 'config'; readonly config: Config }
-  | { readonly kind: 'noop' }
+  /** A leader's first entry. See `RaftOptions.followsOutage`. */
+  | { readonly kind: 'noop'; readonly followsOutage?: true }
   | { readonly kind: 'time' }
 
 export interface ConfigMember {

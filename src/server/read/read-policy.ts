@@ -165,7 +165,7 @@ export class ReadPolicy {
     const facts = this.#facts
     if (facts.fills.lastIndex > 0 || facts.isCacheSuspected() || facts.itemsInTransit())
       return false
-    if (facts.stranded.mayHide) return false
+    if (facts.stranded.mayHide || facts.state.machine.cache.emptiesFrom !== undefined) return false
     return !facts.isCacheFlushPending() && !this.#mayBeOverdue(facts.raft.logTimeMs)
   }
 
@@ -254,6 +254,7 @@ export class ReadPolicy {
     const { machine } = this.#facts.state
     const timeMs = this.#facts.raft.logTimeMs
     if (this.#facts.isCacheFlushPending() && machine.items.isEvictableKey(key)) return true
+    if (machine.awaitsEmptying(key)) return true
     if (items === machine && !this.#mayBeOverdue(timeMs)) return false
     const found = items.find(key)
     if (!found) return false

@@ -2,11 +2,14 @@
  * The target's side of relay.ts: executes the requests of members that are starting. Those members have
  * checked the permissions. The writes of one tunnel keep their order, like those of one connection.
  */
+
 import { type Io, type Stream, type StreamHandler, sleep, type Timer } from '../../io/io.ts'
 import { MIB } from '../../protocol/bytes.ts'
 import { ITEM_SIZE_MAX, isCanonical } from '../../protocol/commands/commands.ts'
+import { parseEmpty } from '../../protocol/commands/empty-lines.ts'
 import { isFlushRange } from '../../protocol/commands/flush-lines.ts'
 import { isRemovalLine } from '../../protocol/commands/removal-lines.ts'
+import { cacheScopeOf } from '../keystore/emptying.ts'
 import type { ReadsRequest } from '../peers/peer-messages.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { readerOf } from '../read/reads.ts'
@@ -192,6 +195,7 @@ class ServedTunnel implements StreamHandler {
       appliedIndex: machine.appliedIndex,
       logTimeMs: Math.floor(raft.logTimeMs),
       itemSizeMax: raft.config.itemSizeMax ?? ITEM_SIZE_MAX,
+      cache: cacheScopeOf(raft.config) ?? undefined,
       members: raft.config.members,
     })
   }
@@ -229,7 +233,8 @@ class ServedTunnel implements StreamHandler {
     }
     this.#inFlightBytes += bytes
     if (!replica) return done({ kind: 'notStored', why: 'the member that was asked has stopped' })
-    if (!isCanonical(command) && !(isFlushRange(command) && isRemovalLine(command)))
+    const isFlushStep = isFlushRange(command) && isRemovalLine(command)
+    if (!isCanonical(command) && !isFlushStep && !parseEmpty(command))
       return done({ kind: 'notStored', why: 'not a command' })
     // The client may have asked for no reply.
     replica.write(command, { ...waiterOf(this.#client, done), isUnanswered: true })

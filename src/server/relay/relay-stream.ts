@@ -2,6 +2,7 @@
  * One end of a relay tunnel. It carries frames: the lines `forward` and `reads` of peer-lines.ts, their
  * responses, and the JSON reports that both ends send regularly.
  */
+
 import type { Stream, Timers } from '../../io/io.ts'
 import { encodeFrame, type Frame, FrameDecoder } from '../../protocol/cluster/frames.ts'
 import {
@@ -11,11 +12,13 @@ import {
   isName,
   listOf,
   type MessageOf,
+  optional,
   parseObject,
   type Shaped,
   shaped,
 } from '../../protocol/cluster/shape.ts'
 import { MEMBERS_MAX, SERVER_ADDRESS } from '../../protocol/cluster/status.ts'
+import { CACHE_SCOPE } from '../keystore/emptying.ts'
 import { payloadOf } from '../peers/peer-codec.ts'
 import { lineOf, messageIn } from '../peers/peer-lines.ts'
 import type { PeerMessage } from '../peers/peer-messages.ts'
@@ -38,6 +41,8 @@ const TARGET_STATE = {
   appliedIndex: isCount,
   logTimeMs: isCount,
   itemSizeMax: isCount,
+  /** Absent unless the cluster empties its cache after an outage. */
+  cache: optional(shaped(CACHE_SCOPE)),
   members: listOf(shaped({ ...SERVER_ADDRESS, voter: isBoolean }), MEMBERS_MAX),
 }
 export type TargetState = Shaped<typeof TARGET_STATE>

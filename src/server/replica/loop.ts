@@ -10,7 +10,9 @@
  * A turn waits for the disk only to save a vote or to install a snapshot. No other turn begins
  * meanwhile, but requests still time out.
  */
+
 import { asError, type Clock, type Timer, type Timers } from '../../io/io.ts'
+import type { EmptyingWatch } from '../cache/emptying-watch.ts'
 import type { EvictionUpkeep } from '../cache/eviction/upkeep.ts'
 import type { Fills } from '../cache/fills.ts'
 import type { StaleCache } from '../cache/stale-cache.ts'
@@ -68,6 +70,7 @@ export interface ReplicaLoopOptions {
   readonly lag: Lag
   readonly staleCache: StaleCache
   readonly evictionUpkeep: EvictionUpkeep
+  readonly emptyingWatch: EmptyingWatch
   readonly maintenance: Maintenance
   readonly roleChanges: RoleChanges
   readonly admin: Admin
@@ -277,6 +280,7 @@ export class ReplicaLoop {
     if (followerReads.release()) this.wake()
     // After applying, so that one step of evictions leads to the next on an idle server.
     evictionUpkeep.runDue(nowMs)
+    this.#options.emptyingWatch.runDue()
     attached.volatileCache?.runDue()
     if (wait === null) forwarder.sendForwards()
     forwardServer.sendResults()

@@ -15,7 +15,7 @@ import { GROUP, groupDirectory } from '../log/group-directory.ts'
 import { type Identity, saveIdentity } from '../log/identity.ts'
 import { LogStore } from '../log/log-store.ts'
 import { type LogEntry, RecordWriter } from '../log/record.ts'
-import { isMarkedStale } from '../log/stale-mark.ts'
+import { DISK_MARK, isMarkedStale } from '../log/stale-mark.ts'
 import { adviceOnStartingOver } from '../log/start-over.ts'
 import { VoteFile } from '../log/vote-file.ts'
 import type { CatchUpRules } from '../members/catching-up.ts'
@@ -62,6 +62,8 @@ export interface ReplicaOptions {
   readonly shedding?: SheddingRules | undefined
   /** See `RestoreOptions`. */
   readonly preloaded?: LoadedKeystore | undefined
+  /** When an earlier process last served, by the monotonic clock; absent if none has. */
+  readonly servedMs?: number | undefined
   /** See `Arrival`. */
   readonly isUnconfirmed?: boolean
   /** Returns a peer's protocol version; null if unknown. */
@@ -205,7 +207,8 @@ export async function recoverReplica(
   disk.log = restored.store
   await disk.poll()
   const clock = await readClock(io.disk, directory)
-  const files = { voteFile, clock, disk, isMarkedStale: await isMarkedStale(io.disk, directory) }
+  const isStale = (await isMarkedStale(io.disk, directory, DISK_MARK)) === true
+  const files = { voteFile, clock, disk, isMarkedStale: isStale }
   return { ...restored, raftLog: begun.raftLog, hardState: begun.hardState, ...files }
 }
 

@@ -2,6 +2,7 @@
  * This server's copy of one Raft group, as the rest of the server sees it. It has its parts built
  * (wiring/), starts and stops them, and passes each call to the part that handles it.
  */
+
 import type { BootstrapParams } from '../../protocol/cluster/balancer.ts'
 import { ownsHash } from '../../protocol/cluster/shard-map.ts'
 import { restoreUses, type TailUses } from '../cache/eviction/use-file.ts'
@@ -9,6 +10,7 @@ import type { Fills } from '../cache/fills.ts'
 import type { StrandedItems } from '../cache/stranded-items.ts'
 import type { VolatileCache } from '../cache/volatile/volatile-cache.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
+import { emptiesCache } from '../keystore/emptying.ts'
 import type { AllItems } from '../keystore/merged-items.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -126,6 +128,11 @@ export class Replica {
         this.#openRequests.abandonEntries()
         this.#loop.wake()
       },
+      // A standalone server first applies its options, which may keep further keys.
+      followsOutage: () =>
+        !this.#stages.options.isStandalone &&
+        emptiesCache(this.raft.config) &&
+        this.#stages.writes.outages.isLong,
       itemLimitBytes: () => this.keystore.itemLimitBytes,
     }
   }
@@ -253,6 +260,11 @@ export class Replica {
   /** Whether the items of `machine` are being replaced, and must not be read. */
   get isLoadingSnapshot(): boolean {
     return this.#snapshots.isLoading
+  }
+
+  /** Whether the data directory is gone, or its disk has failed. */
+  get hasLostFiles(): boolean {
+    return this.#stages.storage.files.loss !== null
   }
 
   /** Whether this follower has applied entries that its disk is late to store. */

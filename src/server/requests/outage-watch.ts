@@ -24,6 +24,8 @@ export interface OutageWatchOptions {
   readonly timeoutMs: number
   /** A running server notices the loss of its leader within this time. */
   readonly noticeMs: number
+  /** See `ReplicaOptions`. */
+  readonly servedMs: number | null
   /** Called when waiting requests must fail. */
   readonly onTimeout: () => void
 }
@@ -31,6 +33,8 @@ export interface OutageWatchOptions {
 export class OutageWatch {
   readonly #options: OutageWatchOptions
   readonly #outage: Outage = { leaderlessSinceMs: null, stalledSinceMs: null }
+  /** The last contact with a leader whose first entry was committed; null if there was none yet. */
+  #servedMs: number | null
   #progress = 0
   #observedMs = 0
   #timer: Timer | null = null
@@ -38,6 +42,13 @@ export class OutageWatch {
 
   constructor(options: OutageWatchOptions) {
     this.#options = options
+    this.#servedMs = options.servedMs
+  }
+
+  /** Whether no leader has worked for longer than the timeout. Here, a pause of this process counts. */
+  get isLong(): boolean {
+    const { io, timeoutMs } = this.#options
+    return this.#servedMs !== null && io.clock.monotonicMs() - this.#servedMs > timeoutMs
   }
 
   /** Whether such requests fail at once. It reads the clock only in a long outage. */
@@ -55,6 +66,9 @@ export class OutageWatch {
     const hasLeader = raft.leaderId !== null
     if (hasLeader) outage.leaderlessSinceMs = null
     else outage.leaderlessSinceMs ??= this.#lossMs(nowMs)
+    // A leader that dies before its first commit must not end the outage, because its flush is lost.
+    if (hasLeader && raft.log.termAt(raft.log.commitIndex) === raft.term)
+      this.#servedMs = raft.contactMs
     // It changes with each commit, each answer of the leader, and each new term.
     const progress = raft.term + raft.log.commitIndex + forwarder.answerCount
     if (!hasLeader || !this.#isPending()) outage.stalledSinceMs = null

@@ -119,6 +119,12 @@ export class CacheFlushes {
     write(command, waiterOf(waiter.client, onLogged))
   }
 
+  /** Removes the evictable items of all shards, in any mode. */
+  scan(done: (failure: string | null) => void): void {
+    const scan = this.#nextScan(this.#options.replica()?.machine.evictionVersion ?? 0)
+    scan.waiters.add(() => done(scan.failure))
+  }
+
   /** Call it in each turn: the leader runs a delayed flush that is due. */
   runDue(): void {
     const replica = this.#options.replica()

@@ -3,14 +3,18 @@
  * There is no replica until the server joins a cluster: requests then wait as in any outage
  * (outage-rule.ts), and fail with the reason. A token member that is starting uses its `MemberRelay` instead.
  */
+
 import type { Io } from '../../io/io.ts'
+import type { Logger } from '../../io/logger.ts'
 import type { ServerFlags } from '../../options/table.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
 import { previewGet } from '../keystore/changing-get.ts'
+import { type CacheScope, cacheScopeOf } from '../keystore/emptying.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
 import { configProtocol } from '../raft/config.ts'
+import type { Config } from '../raft/types.ts'
 import type { ReadPolicy } from '../read/read-policy.ts'
 import type { OverlapView, ReadView } from '../read/read-view.ts'
 import { type Reader, readerOf } from '../read/reads.ts'
@@ -27,6 +31,7 @@ import type { Admission } from './admission.ts'
 import { CacheFlushes } from './cache-flushes.ts'
 import type { ClientStore } from './client-store.ts'
 import type { ItemLists } from './dump-reply.ts'
+import { MissedInvalidations } from './missed-invalidations.ts'
 import { NoreplyWrites } from './noreply-writes.ts'
 import { ReplicaView } from './replica-view.ts'
 import { Stats } from './stats.ts'
@@ -34,12 +39,16 @@ import { PAUSED, WritePause } from './write-pause.ts'
 
 export interface ClientGatewayOptions {
   readonly io: Io
+  readonly logger: Logger
   readonly requestTimeoutMs: number
   readonly admission: Admission
   readonly flags?: Partial<ServerFlags> | undefined
   /** Whether its clients reach no other member, and so cannot confirm reads. */
   readonly hasToken?: boolean
   readonly whyNoReplica: () => string
+  readonly serverId: () => string
+  /** See `MissedInvalidationsOptions.onChange`. */
+  readonly onMissed: () => void
 }
 
 /** How long requests may wait while this server changes shards. */
@@ -56,6 +65,7 @@ export class ClientGateway implements ClientStore {
   readonly watches: Watches
   readonly noreplyWrites: NoreplyWrites
   readonly cacheFlushes: CacheFlushes
+  readonly missed: MissedInvalidations
   readonly writePause: WritePause
   replica: Replica | null = null
   /** Routes requests for other shards' keys; null in an unsharded cluster. */
@@ -64,6 +74,7 @@ export class ClientGateway implements ClientStore {
   relay: MemberRelay | null = null
   readonly #options: ClientGatewayOptions
   #overlapView: ReplicaView | null = null
+  #scoped: { readonly config: Config; readonly scope: CacheScope | null } | null = null
   /** null while a leader is known, and without `--close-when-isolated`. */
   #leaderlessSinceMs: number | null = null
   /** Requests that are waiting for their route, oldest first. */
@@ -87,6 +98,7 @@ export class ClientGateway implements ClientStore {
       hasShards: () => this.shards !== null,
       write: (command, waiter) => this.write(command, waiter),
     })
+    this.missed = new MissedInvalidations({ ...options, store: this, onChange: options.onMissed })
   }
 
   /** New requests wait: this server is about to join another shard. */
@@ -284,6 +296,31 @@ export class ClientGateway implements ClientStore {
     if (this.replica && !this.#mustWait) return this.replica.failsAtOnce('read')
     const { io, requestTimeoutMs } = this.#options
     return waitLeftMs('read', this.#outage, io.clock.monotonicMs(), requestTimeoutMs) === 0
+  }
+
+  /** See `MissedInvalidationsOptions` for these three. */
+  get cacheScope(): CacheScope | null | undefined {
+    const { relay, replica } = this
+    if (relay?.target) return relay.targetState?.cache ?? null
+    if (!replica || replica.raft.config.members.length === 0) return undefined
+    // Either removes outdated items by its own means.
+    if (replica.volatileCache || replica.hasLostFiles) return null
+    const { config } = replica.raft
+    if (this.#scoped?.config !== config) this.#scoped = { config, scope: cacheScopeOf(config) }
+    return this.#scoped.scope
+  }
+
+  get isWritable(): boolean {
+    const { replica } = this
+    const route = this.#routeOf()
+    if (route === 'wait' || this.writePause.isActive) return false
+    if (route === 'relay') return true
+    return Boolean(replica?.raft.leaderId) && !replica?.hasLostFiles && !this.refusesWrites
+  }
+
+  get refusesWrites(): boolean {
+    if (this.failsAtOnce || this.writePause.isActive) return true
+    return !this.relay?.target && this.replica?.failsAtOnce('write') === true
   }
 
   whyUnavailable(hash: number | null): string | null {

@@ -265,6 +265,7 @@ export class Proposer {
   #isFlushEarly(command: Buffer): boolean {
     const { config } = this.#raft
     if (!this.#options.state.machine.needsCount(command, config)) return false
+    if (hasVerb(command, 'empty')) return true
     return hasVerb(command, 'flush_all') && configProtocol(config) >= SINCE.repeatedFlushes
   }
 

@@ -15,7 +15,7 @@ import type { Site } from './site.ts'
 import type { Period } from './users.ts'
 
 /** MediaWiki does not cache a user for 11 s after a change, such as a login. */
-const WIKI_HOLD_OFF_MS = 12_000
+export const WIKI_HOLD_OFF_MS = 12_000
 const RESTART_COUNT = 20
 
 export interface Outcome {

@@ -223,9 +223,10 @@ function chartScenarios(): void {
     },
   )
 
-  scenario('keeps its key in a rollout, which repairs a broken upgrade', async () => {
+  scenario('keeps its key and its cache in a rollout, which repairs a broken upgrade', async () => {
     const readKey = "kubectl get secret sessions --output 'jsonpath={.data}'"
     const key = await run(readKey)
+    await inPod('sessions-1', 'client set page cached')
     setValues({ extraArgs: ['--misspelled'] })
     await run(upgradeAtOnce)
     await until('sleep 1; kubectl logs sessions-2 | grep misspelled')
@@ -234,6 +235,7 @@ function chartScenarios(): void {
     await run(undo)
     await checkPages('rollout')
     expect(await run(readKey)).toBe(key)
+    expect(await inPod('sessions-1', 'client read page')).toBe('cached')
   })
 
   scenario('stops no second pod beside a dead pod, and repairs that pod', async () => {
@@ -292,8 +294,10 @@ function chartScenarios(): void {
   })
 
   scenario('returns after all pods have stopped at once', async () => {
+    await inPod('sessions-1', 'client set page cached')
     await deletePods(PODS)
     await checkPages('all pods at once', false)
+    await expect(inPod('sessions-1', 'client read page')).rejects.toThrow('status 1')
   })
 
   scenario('founds no cluster beside a survivor, and recovers from it', async () => {

@@ -42,6 +42,11 @@ export class BridgedMachine extends Container {
     await super.start()
   }
 
+  async whileCutOff(action: () => Promise<unknown>): Promise<void> {
+    await this.#bridge.unplug(this.name)
+    await action().finally(() => this.#bridge.plug(this.name))
+  }
+
   /** A dead machine is silent: it resets no connection. */
   override async kill(): Promise<void> {
     await this.#bridge.unplug(this.name).finally(() => super.kill())

@@ -45,6 +45,8 @@ export interface Callbacks {
   /** See `OpenRequests` for these two. */
   readonly isAllAnswered: () => boolean
   readonly abandonEntries: () => void
+  /** See `RaftOptions`. */
+  readonly followsOutage: () => boolean
   /** How many bytes of items this server's disk can hold. */
   readonly itemLimitBytes: () => number
 }
@@ -82,7 +84,7 @@ export function wireCore(
   const lag = new Lag()
   // Tests use short segments; smaller buffers let them exercise memory reuse.
   const logMemory = new LogMemory(Math.min(BUFFER_BYTES, 16 * segmentBytes))
-  const raft = createRaft(options, recovered, logMemory, lag, firstId)
+  const raft = createRaft(options, callbacks, recovered, logMemory, lag, firstId)
   const tick = (): void => tickRaft(raft, clock)
   const unapplied = new UnappliedKeys({ raft, state })
   const clocks = new GroupClocks(io, directory, recovered.clock, raft)
@@ -116,6 +118,7 @@ export function wireCore(
 
 function createRaft(
   options: ReplicaOptions,
+  { followsOutage }: Callbacks,
   recovered: Recovered,
   logMemory: LogMemory,
   lag: Lag,
@@ -143,6 +146,7 @@ function createRaft(
     mayApplyAhead: () =>
       disk.room === 'enough' &&
       (raft.role === 'leader' || (!store.isPaused && lag.isOverdue(io.clock.monotonicMs()))),
+    followsOutage,
     isStandalone: options.isStandalone ?? false,
     ...(timing ? { timing } : {}),
   })

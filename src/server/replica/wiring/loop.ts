@@ -216,6 +216,7 @@ function createLoop(
     lag: core.lag,
     staleCache: storage.staleCache,
     evictionUpkeep: upkeep.evictionUpkeep,
+    emptyingWatch: upkeep.emptyingWatch,
     maintenance: upkeep.maintenance,
     roleChanges,
     admin,

@@ -98,7 +98,7 @@ export function wireStorage(
   })
   const detached = new DetachedItems(state)
   const staleCache = new StaleCache(
-    { io, directory, raft, state, disk, files },
+    { io, logger, directory, raft, state, disk, files },
     recovered.isMarkedStale,
   )
   const diskFailures: DiskFailures = new DiskFailures({
@@ -107,7 +107,6 @@ export function wireStorage(
     directory,
     isStandalone: options.isStandalone ?? false,
     raft,
-    state,
     store,
     voteFile,
     disk,

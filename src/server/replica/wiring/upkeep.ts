@@ -1,4 +1,5 @@
 /** Builds the parts that do periodic work, which no request waits for. */
+import { EmptyingWatch } from '../../cache/emptying-watch.ts'
 import { AccessHints } from '../../cache/eviction/access-hints.ts'
 import { EvictionUpkeep } from '../../cache/eviction/upkeep.ts'
 import { UseExchange } from '../../cache/eviction/use-exchange.ts'
@@ -19,6 +20,7 @@ export interface UpkeepParts {
   readonly useFile: UseFile
   readonly useExchange: UseExchange
   readonly evictionUpkeep: EvictionUpkeep
+  readonly emptyingWatch: EmptyingWatch
 }
 
 export function wireUpkeep(
@@ -90,5 +92,20 @@ export function wireUpkeep(
     limits: proposer,
     trim: () => proposer.trim(),
   })
-  return { timekeeper, maintenance, accessHints, useFile, useExchange, evictionUpkeep }
+  const emptyingWatch = new EmptyingWatch({
+    logger,
+    raft,
+    state,
+    clocks,
+    propose: (lines, count) => proposer.proposeInternal(lines, count),
+  })
+  return {
+    timekeeper,
+    maintenance,
+    accessHints,
+    useFile,
+    useExchange,
+    evictionUpkeep,
+    emptyingWatch,
+  }
 }

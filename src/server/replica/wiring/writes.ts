@@ -122,6 +122,7 @@ export function wireWrites(
     forwarder,
     timeoutMs: options.requestTimeoutMs,
     noticeMs: Math.max(2 * electionTimeoutMs, quorumTimeoutMs),
+    servedMs: options.servedMs ?? null,
     onTimeout: wake,
   })
   return {

@@ -146,11 +146,14 @@ export abstract class Process {
   abstract stopped(): void
   abstract onFailure(error: Error): void
 
+  onWarning: (fields: object, message: string) => void = () => {}
+
   protected logger(): Logger {
     const say = (fields: object, message: string) =>
       this.world.trace(this.host.name, () => `${message} ${JSON.stringify(fields)}`)
     const warn = (fields: object, message: string) => {
       say(fields, message)
+      this.onWarning(fields, message)
       if (message.includes(DROP_REASONS.senseless)) this.network.invalidMessage ??= message
     }
     return { info: say, warn, error: say }
@@ -251,6 +254,16 @@ export class ServerProcess extends Process {
 
   get replica(): Replica | null {
     return this.host.isUp ? (this.#created?.replica ?? null) : null
+  }
+
+  /** The data path, while the client port is open. */
+  get gateway(): Server['gateway'] | null {
+    const server = this.#created
+    return server?.isListening && !server.isStopped ? server.gateway : null
+  }
+
+  get isListening(): boolean {
+    return this.gateway !== null
   }
 
   /** The peer address of the member that executes its clients' requests. */

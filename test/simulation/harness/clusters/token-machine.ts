@@ -12,11 +12,12 @@ import { SET_ASIDE_MARKER, SET_ASIDE_PREFIX } from '../../../../src/server/log/d
 import { identityIn } from '../../../../src/server/log/identity.ts'
 import type { MembershipRules } from '../../../../src/server/members/membership.ts'
 import { recover } from '../../../../src/server/offline/recover.ts'
+import type { HeldPort } from '../../../../src/server/options.ts'
 import { voterCount } from '../../../../src/server/raft/config.ts'
 import type { Config } from '../../../../src/server/raft/types.ts'
 import { STANDALONE_TIMING } from '../../../../src/server/standalone.ts'
 import { listedRole, peerRole } from '../../../../src/server/start.ts'
-import type { MemoryDisk } from '../../../support/io/memory-disk.ts'
+import type { CrashPolicy, MemoryDisk } from '../../../support/io/memory-disk.ts'
 import { DATA, PEER_PORT, ServerProcess } from './processes.ts'
 
 /** The snapshot of a machine's disk, and what its server was at that time. */
@@ -59,6 +60,14 @@ export class Machine extends ServerProcess {
   copiedId: string | null = null
   /** Oldest first. */
   readonly images: Image[] = []
+  /** Whether the package's units run the server. Only the server notices: its port still closes. */
+  holdsPort = false
+  isClone = false
+  /** How often the machine has lost its power. */
+  bootCount = 0
+  /** The uptime in the record of the held port. */
+  #servedMs = Number.NEGATIVE_INFINITY
+  #hasHadData = false
 
   get address(): Token['members'][number] {
     const sip = this.network.addresses.advertisedBy(this.host.name, this.givenHost)
@@ -100,12 +109,19 @@ export class Machine extends ServerProcess {
   /** Gives a new machine the disk and the token of another. */
   cloneFrom({ disk, token }: Image): void {
     this.token = token
+    this.isClone = true
     this.host.disk = disk.copied(this.host.diskOptions, true)
   }
 
   override restoreCopy(copied: MemoryDisk, downMs: number): void {
     this.copiedId = this.id
     super.restoreCopy(copied, downMs)
+  }
+
+  override losePower(policy: CrashPolicy, downMs: number): void {
+    this.bootCount++
+    this.#servedMs = Number.NEGATIVE_INFINITY
+    super.losePower(policy, downMs)
   }
 
   override startAfter(delayMs: number): void {
@@ -132,7 +148,25 @@ export class Machine extends ServerProcess {
         advertiseSip: '127.0.0.1',
       }
     if (this.olderProtocol) this.overrides = { ...this.overrides, protocol: this.olderProtocol }
+    if (this.holdsPort) {
+      const hasLostData = this.#hasHadData
+      this.overrides = { heldPort: this.#heldPort(io), hasLostData, ...this.overrides }
+    }
     await super.start(io, onFailure)
+    this.#hasHadData ||= this.group !== null
+  }
+
+  #heldPort({ clock }: Io): HeldPort {
+    return {
+      servedMsAgo: () => clock.passedMs() - this.#servedMs,
+      bootedMsAgo: async () => Number.POSITIVE_INFINITY,
+      recordServed: () => {
+        this.#servedMs = clock.passedMs()
+      },
+      recordRefusal: () => {
+        this.#servedMs = Number.NEGATIVE_INFINITY
+      },
+    }
   }
 
   protected override logger(): Logger {

@@ -44,7 +44,7 @@ export function drawStandalonePlan(dice: Dice): Drawn<DeploymentPlan> {
   return drawPlan(
     dice,
     STANDALONE,
-    ['nothing', dice.pick(['nothing', 'recovery']), 'nothing'],
+    ['nothing', dice.pick(['outage', 'recovery', 'planned restarts']), 'nothing'],
     null,
   )
 }
@@ -82,9 +82,8 @@ function drawPlan(
   const hasLeases = hasToken && !isShipped && dice.chance(0.4)
   const isSlowed = hasToken && !isShipped && !isTimed && dice.chance(0.6)
   const cacheDraw = isCacheMode ? dice.between(0, 1) : 1
-  // `invite` chooses these leases, unless the server has run with `--persist-sessions`.
   const isPersisting = cacheDraw >= 0.35 && cacheDraw < 0.65
-  const hasCacheLeases = hasToken && isCacheMode && !hasLeases && !isPersisting
+  const hasCacheLeases = hasToken && isCacheMode && !isShipped && !hasLeases && !isPersisting
   const drawn: Setup = {
     topology,
     timing: isSlowed ? 'slowed' : 'shipped',
@@ -99,11 +98,13 @@ function drawPlan(
       'cluster key': hasToken,
       leases: hasLeases,
       'cache leases': hasCacheLeases,
+      'held port': isShipped || !isFull,
     }),
     settings: isShipped ? SHIPPED_SETTINGS : drawSmallSettings(dice, isFull, isTimed),
     clients: chosen({
       traffic: true,
       logins: true,
+      applications: isCacheMode,
       'steady readers': (hasLeases || hasCacheLeases) && isLossless,
       memcached: isLossless && dice.chance(0.5),
       expiry: isLossless && !isFull,

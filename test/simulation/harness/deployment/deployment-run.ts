@@ -51,7 +51,7 @@ export class DeploymentRun {
     const result = await site.driver
       .run(
         () => this.#run(),
-        () => site.onEvent(),
+        () => site.checkEvent(),
       )
       .finally(unwatch)
     return { ...result, evictedCount: site.visitors.evicted.size }

@@ -5,6 +5,7 @@
  * The cluster forms amid crashes, partitions and lost disks, and then goes through the plan's steps. The
  * disks must never hold two clusters, and the operator does only what the waiting servers say.
  */
+
 import { epochOf, originOf } from '../../../../src/protocol/cluster/cluster-id.ts'
 import { voterCount } from '../../../../src/server/raft/config.ts'
 import type { Dice } from '../../../support/random.ts'
@@ -18,6 +19,7 @@ import type { Drawn, Setup } from '../plans/plan.ts'
 import type { SimulationResult } from '../runs/driver.ts'
 import { interrupted } from './changes.ts'
 import { SHIPPED_SETTINGS } from './deployment-plan.ts'
+import { causeOutage, restartAsPlanned } from './outages.ts'
 import { recover } from './recoveries.ts'
 import { Site, type SitePlan } from './site.ts'
 
@@ -25,7 +27,14 @@ const PROMISES_MS = 5
 const STALE_MS_MAX = 30_000
 /** Few enough that servers often get each other's addresses. */
 const ADDRESSES = Array.from({ length: 8 }, (_, at) => `10.0.0.${at + 1}`)
-const STEPS = ['renumbering', 'lost disk', 'lost majority', 'moved disks'] as const
+const STEPS = [
+  'renumbering',
+  'lost disk',
+  'lost majority',
+  'moved disks',
+  'outage',
+  'planned restarts',
+] as const
 
 interface FormationPlan extends SitePlan {
   readonly steps: readonly (typeof STEPS)[number][]
@@ -38,16 +47,9 @@ export function drawFormationPlan(dice: Dice): Drawn<FormationPlan> {
   const setup: Setup = {
     topology: { kind: 'token', servers: dice.pick([3, 3, 3, 4, 5]), shards: 1, balancers: 0 },
     timing: 'shipped',
-    features: [
-      'shipped settings',
-      'eviction',
-      'when-full evict',
-      'cache mode',
-      'cache leases',
-      'cluster key',
-    ],
+    features: ['shipped settings', 'eviction', 'when-full evict', 'cache mode', 'cluster key'],
     settings: SHIPPED_SETTINGS,
-    clients: ['traffic', 'logins'],
+    clients: ['traffic', 'logins', 'applications'],
     actions: ['stale names', ...new Set(steps)],
   }
   return {
@@ -102,7 +104,7 @@ export class FormationRun {
 
   #check(): void {
     const { machines } = this.#site
-    this.#site.onEvent()
+    this.#site.checkEvent()
     const members = machines.filter(({ group }) => group !== null)
     if (new Set(members.map(({ group }) => originOf(group ?? ''))).size > 1) {
       const groups = members.map(({ host, group }) => `${host.name} in ${group}`)
@@ -190,6 +192,10 @@ export class FormationRun {
     switch (step) {
       case 'lost majority':
         return this.#loseMajority()
+      case 'outage':
+        return causeOutage(site)
+      case 'planned restarts':
+        return restartAsPlanned(site)
       case 'lost disk': {
         const machine = world.pick(machines)
         machine.swapDisk(0)

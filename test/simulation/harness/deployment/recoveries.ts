@@ -11,6 +11,7 @@ export async function recoverAfterLoss(site: Site): Promise<void> {
   const { world, visitors } = site
   await visitors.drain()
   const survivor = world.pick(site.machines)
+  await site.applications.cacheRoles()
   const others = site.machines.filter((machine) => machine !== survivor)
   if (others.length > 0) visitors.acceptLosses(survivor)
   // The first of two machines is no majority, even if it goes on serving.
@@ -20,6 +21,7 @@ export async function recoverAfterLoss(site: Site): Promise<void> {
     else site.forget(other)
   }
   site.isolate([survivor])
+  site.applications.revokeAt(survivor)
   await world.runFor(world.between(1_000, 2_000))
   const [rival] = others
   if (rival && areDown && world.chance(0.2)) await recoverAndGiveUp(site, rival)

@@ -1,4 +1,5 @@
 /** The machines of a site, and what its operator can see and do. */
+
 import { accessByKey, removeMember } from '../../../../src/admin/machines.ts'
 import { keyOf } from '../../../../src/auth/cluster-keys.ts'
 import type { Io } from '../../../../src/io/io.ts'
@@ -9,6 +10,7 @@ import type { Token } from '../../../../src/protocol/cluster/token.ts'
 import { memberOf, voterCount } from '../../../../src/server/raft/config.ts'
 import { SettingError, SupersededError } from '../../../../src/server/setting-error.ts'
 import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
+import { FlushCauses } from '../checks/flush-causes.ts'
 import { fail } from '../checks/invariants.ts'
 import type { Invariant } from '../checks/names.ts'
 import { settingsOf } from '../clusters/small-cluster.ts'
@@ -20,6 +22,7 @@ import { bothWays } from '../faults/actions/network.ts'
 import { KNOWN_LIMITS, LIMIT_NAMES } from '../known-limits.ts'
 import type { Plan } from '../plans/plan.ts'
 import { Driver, PROGRESS, waitUntil } from '../runs/driver.ts'
+import { Applications } from './applications.ts'
 import { KEPT_PREFIXES, type VisitorPlan, Visitors } from './visitors.ts'
 
 const KEY = 'key 1'
@@ -42,6 +45,8 @@ export class Site {
   readonly network: SimNetwork
   readonly driver: Driver
   readonly visitors: Visitors
+  readonly applications: Applications
+  readonly flushes: FlushCauses
   readonly operator: Io
   /** The machines that should be members. The clients and the faults share this array. */
   readonly machines: Machine[] = []
@@ -62,6 +67,8 @@ export class Site {
     this.driver = new Driver(plan, cluster, this.machines)
     this.driver.onExit = (machine, error) => this.#mayExit(machine as Machine, error)
     this.visitors = new Visitors(plan, { ...cluster, servers: this.machines }, this.driver)
+    this.applications = new Applications(this)
+    this.flushes = new FlushCauses(plan, world, this.driver, this.#all)
   }
 
   get token(): Token {
@@ -80,6 +87,8 @@ export class Site {
     const { world, network, plan } = this
     const machine = new Machine(world, network, `m${this.#all.length + 1}`, [], settingsOf(plan))
     machine.token = token
+    machine.holdsPort = plan.features.includes('held port')
+    machine.onWarning = (fields, message) => this.flushes.warned(machine, fields, message)
     machine.host.usualSyncDelayMs = [0.2, plan.syncMsMax]
     machine.host.syncDelayMs = machine.host.usualSyncDelayMs
     if (plan.features.includes('low disks'))
@@ -160,6 +169,7 @@ export class Site {
   async amidFaults(change: () => void = () => {}): Promise<void> {
     const { world, driver, visitors, plan } = this
     visitors.resume()
+    this.applications.resume()
     driver.faults.start()
     const beforeMs = world.pick([0, plan.faultsMs / 4])
     await world.runFor(beforeMs)
@@ -168,6 +178,7 @@ export class Site {
     driver.faults.stop()
     await world.runFor(AFTERMATH_MS)
     visitors.pause()
+    this.applications.pause()
   }
 
   cut(links: readonly string[]): void {
@@ -190,6 +201,12 @@ export class Site {
   }
 
   // ---------------------------------------------------------------- checks
+
+  /** Call it after each event. */
+  checkEvent(): void {
+    this.onEvent()
+    this.flushes.check()
+  }
 
   until(whyNot: () => string | null, checker: Invariant = PROGRESS): Promise<void> {
     return waitUntil(this.world, whyNot, {
@@ -231,6 +248,7 @@ export class Site {
       },
     })
     this.visitors.checkSessions()
+    await this.applications.checkRevoked()
   }
 
   /** Also waits until exactly these machines are the members, with the votes that the rules give them. */

@@ -1,9 +1,11 @@
 /** The table of what the operator of a site does. Each step begins with a healthy site. */
+
 import * as addresses from './addresses.ts'
 import * as changes from './changes.ts'
 import * as clones from './clones.ts'
 import * as cuts from './cuts.ts'
 import * as images from './images.ts'
+import * as outages from './outages.ts'
 import * as recoveries from './recoveries.ts'
 import * as shutdowns from './shutdowns.ts'
 import type { Site } from './site.ts'
@@ -42,6 +44,8 @@ const ROWS = {
     take: shutdowns.overlapShutdowns,
     weightAt: (count) => (count === 3 ? 1 : 0),
   },
+  outage: { take: outages.causeOutage, isTimed: true, weightAt: from(1, 8) },
+  'planned restarts': { take: outages.restartAsPlanned, isTimed: true, weightAt: from(1, 2) },
   'slow start': { take: startSlowly, isTimed: true, weightAt: from(2, 5) },
   'short cut': { take: cuts.cutBriefly, isTimed: true, weightAt: from(2, 3) },
   'long cut': { take: cuts.cutForLong, isTimed: true, weightAt: from(2, 2) },

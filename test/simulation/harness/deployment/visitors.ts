@@ -31,6 +31,8 @@ const DRAIN_MS = 3_000
 export const SLACK_BYTES = 4_500
 /** A flush is recorded for the keys of this many recent operations. */
 const FLUSHED_COUNT = 60
+/** A member that waits before its next flush still serves the sessions. */
+const SERVED = /^STORED\r\n(EN|SERVER_ERROR .* missed writes: try again in \d+ s)\r\n$/
 const DAY_S = 86_400
 /** The lifetimes of a session. They differ by far more than any clock jumps. */
 const LIFETIMES_S = { login: 10 * DAY_S, renewed: 29 * DAY_S }
@@ -186,7 +188,7 @@ export class Visitors {
     const key = `session:login-${this.#count++}`
     const onReply = (reply: string): void => {
       if (reply.startsWith('STORED\r\n')) this.#sessions.set(key, 'logged in')
-      if (reply !== 'STORED\r\nEN\r\n') onFailure(reply)
+      if (!SERVED.test(reply)) onFailure(reply)
     }
     this.#ask(`set ${key} 0 ${LIFETIMES_S.login} 1\r\nv\r\nmg page:absent\r\n`, onReply, via)
   }

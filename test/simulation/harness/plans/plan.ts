@@ -34,6 +34,7 @@ export type Feature =
   | 'slow hardware'
   | 'small disks'
   | 'low disks'
+  | 'held port'
 
 /** What an operator does. The preset's script performs and counts these actions. */
 export type Action =
@@ -52,6 +53,8 @@ export type Action =
   | 'slow DNS'
   | 'short cut'
   | 'long cut'
+  | 'outage'
+  | 'planned restarts'
   | 'foreign address'
   | 'lost disk'
   | 'lost majority'

@@ -6,6 +6,7 @@ import { COPY_BUGS } from './areas/copies.ts'
 import { EVICTION_BUGS } from './areas/eviction.ts'
 import { FILL_BUGS } from './areas/fills.ts'
 import { FORMATION_BUGS } from './areas/formation.ts'
+import { INVALIDATION_BUGS } from './areas/invalidations.ts'
 import { LEASE_BUGS } from './areas/leases.ts'
 import { MEMBER_BUGS } from './areas/members.ts'
 import { OUTAGE_BUGS } from './areas/outages.ts'
@@ -26,6 +27,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   EVICTION_BUGS,
   FILL_BUGS,
   FORMATION_BUGS,
+  INVALIDATION_BUGS,
   LEASE_BUGS,
   MEMBER_BUGS,
   OUTAGE_BUGS,

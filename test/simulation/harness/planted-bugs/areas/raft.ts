@@ -13,8 +13,8 @@ export const RAFT_BUGS: Bugs = {
     moreEdits: [
       [
         'server/raft/raft.ts',
-        'this.#handlePollAnswer(this.id, true, this.logTimeMs)',
-        'this.#handlePollAnswer(this.id, true, this.#wallMs)',
+        'granted: true, timeMs: this.logTimeMs',
+        'granted: true, timeMs: this.#wallMs',
       ],
     ],
   },

@@ -19,7 +19,11 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-failed-disk-unmarked': {
     what: 'old cached values return with the restart after a failed disk',
     plan: ['volatile'],
-    edit: ['server/maintenance/disk-return.ts', 'await markStale(io.disk, directory, true)', ''],
+    edit: [
+      'server/maintenance/disk-return.ts',
+      'await markStale(io.disk, directory, DISK_MARK, true)',
+      '',
+    ],
   },
   'volatile-deferred-overtaken': {
     what: 'later logged writes of its connection overtake a deferred write',
