@@ -24,7 +24,7 @@ export interface ServeOptions {
   readonly memoryLimit?: number
   /** Prefixes of keys that are never evicted. */
   readonly keep?: readonly string[]
-  /** Default: as in the data directory, and initially off. */
+  /** Default: as in the data directory. The first prefix in `keep` turns it on. */
   readonly cacheMode?: boolean
 }
 

@@ -36,6 +36,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/token/late-answer',
     'simulation/token/catching-up',
     'simulation/token/moves',
+    'simulation/token/clones',
     'simulation/token/formation',
     'simulation/token/departures',
     'e2e/token-cluster',
@@ -65,6 +66,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/volatile/volatile-cache',
     'simulation/volatile/persistent-sessions',
     'e2e/key-forms',
+    'e2e/key-defaults',
   ],
   shards: [
     'simulation/shards/stories',
@@ -109,6 +111,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/procedures/host-contract',
     'simulation/procedures/sweep',
     'simulation/procedures/rules',
+    'simulation/procedures/copies',
     'e2e/write-pause',
   ],
   simulator: ['simulation/planted-bugs', 'simulation/summary', 'simulation/plans'],

@@ -9,11 +9,7 @@ import { StoreError } from '../../src/client/errors.ts'
 import type { Address, Io } from '../../src/io/io.ts'
 import { socketAddress, throughSocket } from '../../src/io/unix-address.ts'
 import { parseAddresses, parseSocketPath } from '../../src/options/values.ts'
-import {
-  parsePrefixList,
-  prefixesOf,
-  SESSIONS_PERSIST,
-} from '../../src/protocol/cluster/eviction-settings.ts'
+import { parsePrefixList, prefixesOf } from '../../src/protocol/cluster/eviction-settings.ts'
 import { textOf } from '../../src/protocol/latin1.ts'
 import { printableJson, printableMessage } from '../../src/protocol/printable.ts'
 import { withoutIds } from '../../src/protocol/programs/hidden-ids.ts'
@@ -284,10 +280,6 @@ function printSurvey(found: MemcachedSurvey, { json }: CopyFlags): number {
   } else {
     for (const line of surveyReport(found, recommendation)) print(line)
     print(`This command fits: ${command}`)
-    if (recommendation.persistsSessions)
-      print(
-        `With it, ${SESSIONS_PERSIST}. If the keys marked "copied" are only cache, replace the mode: raftcached serve --volatile-cache removes them at a restart.`,
-      )
   }
   for (const warning of warnings) note(warning)
   return EXIT.done

@@ -44,8 +44,7 @@ export function createRun(
     },
     note: printProgress,
     warn: printWarning,
-    confirm: async (question, unattended = '--yes') =>
-      asks ? confirm(question, unattended, signal) : undefined,
+    confirm: async (question) => (asks ? confirm(question, signal) : undefined),
     // Without a terminal, the rest of the plan is still shown, and `confirm` fails.
     choose: async (question, answers) =>
       asks && process.stdin.isTTY ? choose(question, answers, signal) : answers[0],
@@ -86,9 +85,8 @@ function printResult(line: string): void {
   process.stdout.write(`${printableMessage(line)}\n`)
 }
 
-async function confirm(question: string, unattended: string, signal: AbortSignal): Promise<void> {
-  if (!process.stdin.isTTY)
-    throw new Error(`there is no terminal to ask: add ${unattended} to proceed`)
+async function confirm(question: string, signal: AbortSignal): Promise<void> {
+  if (!process.stdin.isTTY) throw new Error('there is no terminal to ask: add --yes to proceed')
   if (!YES.test(await readAnswer(`${question} [y/N] `, signal))) throw new Error(NOT_CONFIRMED)
 }
 

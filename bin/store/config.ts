@@ -20,7 +20,6 @@ import { parseCount, parseItemSize } from '../../src/options/values.ts'
 import {
   ALL_KEYS,
   describeList,
-  type EvictionLists,
   keptEntriesOf,
   LIST_NAMES,
   LISTS,
@@ -28,7 +27,6 @@ import {
   listNamed,
   listOfStat,
   listsIn,
-  NO_EVICTION,
   parseList,
   type Reclassified,
   SESSIONS_PERSIST,
@@ -59,6 +57,8 @@ const LISTEN_MS = 4_000
 const POLL_MS = 100
 const VOLATILE_CACHE =
   'volatile-cache: on, the cache is in memory only, and does not survive a restart'
+const ENTERED_CACHE_MODE =
+  'cache mode is now on, so a flush spares the kept keys, and an outage empties the cache'
 
 interface ConfigFlags extends ClusterFlags {
   readonly timeout: number
@@ -100,6 +100,7 @@ Settings apply to all servers, and persist across restarts.
 ${SETTINGS.flatMap(helpOf).join('\n')}
 
 Without --add or --remove, the prefixes replace the whole list. Changing a list deletes no item.
+The server adds the prefixes of well-known sessions to keep by itself, unless you have removed them.
 
 Examples:
   raftcached config keep --add cart:
@@ -108,7 +109,6 @@ Examples:
   raftcached config reads lease
   raftcached config keep session: lock:
   raftcached config evict all
-  raftcached config cache-mode on
   raftcached config when-full evict`,
     )
     .action(
@@ -149,7 +149,10 @@ interface Entry {
 }
 
 function helpOf({ name, help }: Setting): string[] {
-  return help.map((line, at) => `  ${(at === 0 ? name : '').padEnd(NAME_COLUMNS)}${line}`)
+  const lines = name.length < NAME_COLUMNS ? help : ['', ...help]
+  return lines.map((line, at) =>
+    `  ${(at === 0 ? name : '').padEnd(NAME_COLUMNS)}${line}`.trimEnd(),
+  )
 }
 
 function entryOf(setting: Setting): Entry {
@@ -177,10 +180,10 @@ async function assertRunning(cluster: ClusterAccess): Promise<void> {
   await fetchShards(cluster)
 }
 
-async function storedLists(cluster: ClusterAccess, timeoutMs: number): Promise<EvictionLists> {
-  let lists: EvictionLists = NO_EVICTION
+async function firstShardSettings(cluster: ClusterAccess, timeoutMs: number): Promise<StatLines> {
+  let settings: StatLines = new Map()
   const read = (lines: string[]): null => {
-    lists = listsIn(parseStats(lines))
+    settings = parseStats(lines)
     return null
   }
   await waitUntil(
@@ -189,7 +192,7 @@ async function storedLists(cluster: ClusterAccess, timeoutMs: number): Promise<E
     timeoutMs,
     printProgress,
   )
-  return lists
+  return settings
 }
 
 function prefixSetting(name: ListName): Entry {
@@ -218,23 +221,33 @@ function prefixSetting(name: ListName): Entry {
       const literal = wildcardWarning(name, prefixes) ?? misplaced
       if (literal && !remove) printWarning(literal)
       if (!isPatient) await assertRunning(cluster)
-      const before = await storedLists(cluster, timeout)
+      const former = await firstShardSettings(cluster, timeout)
+      const before = listsIn(former)
       const absent = remove ? withoutPrefixes(prefixes, before[name] ?? []) : []
       const form = name === 'keep' && absent.find((each) => before.keepId?.includes(each))
       if (form) throw new Error(`${shellWordsOf([form])} is a form: remove it with ${instead}`)
       if (absent.length > 0) printWarning(`${word} does not list ${shellWordsOf(absent)}`)
       const how = add ? 'add' : remove ? 'remove' : 'replace'
       const counts = await changeEviction(cluster, { name, how, prefixes }, timeout, printProgress)
-      const after =
-        how === 'replace' ? { ...before, [name]: prefixes } : await storedLists(cluster, timeout)
+      const settings = await firstShardSettings(cluster, timeout)
+      const after = listsIn(settings)
       for (const warning of describeLostProtection(before, after, clusterFlags))
         printWarning(warning)
       if (counts) printProgress(describeReclassified(counts))
+      if (!isCacheModeIn(former) && isCacheModeIn(settings)) {
+        // Shard 0 has changed its mode together with its lists.
+        await changeAllShards(cluster, withEndMarker('cache-mode on'), timeout, printProgress)
+        printProgress(ENTERED_CACHE_MODE)
+      }
       if (name === 'evict') await warnIfStillEvicting(cluster)
       return statOfList(name === 'keep' ? keptEntriesOf(after) : (after[name] ?? []))
     },
     describe: (value) => describeList(listOfStat(value)),
   }
+}
+
+function isCacheModeIn(settings: StatLines): boolean {
+  return valueIn(settings, entryNamed('cache-mode')) === 'on'
 }
 
 async function warnIfStillEvicting(cluster: ClusterAccess): Promise<void> {
@@ -293,7 +306,7 @@ async function printConfig(replies: readonly StatLines[], only?: string): Promis
     }
     if (!only && replies[0]?.get('volatile_cache') === 'on') out.line(VOLATILE_CACHE)
     if (!only && replies[0]?.has('persist_sessions'))
-      out.line(`persist-sessions: on, ${SESSIONS_PERSIST}`)
+      out.line(`volatile-cache: on, but ${SESSIONS_PERSIST}`)
   })
 }
 

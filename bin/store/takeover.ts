@@ -24,7 +24,7 @@ export function register(program: Command): void {
     .description("replace this machine's memcached service, and keep its sessions")
     .option(
       '--keep <prefix...>',
-      'copy and keep keys with these prefixes (default: well-known sessions and rate limits)',
+      'copy and keep keys with these prefixes, besides well-known sessions (default: well-known rate limits and results)',
       parsePrefixes,
     )
     .option(
@@ -37,12 +37,13 @@ export function register(program: Command): void {
     .option('--evict <prefix...>', 'copy and keep all keys except these', parsePrefixes)
     .option('--cookie', 'keep the sessions of a cookie, read from the terminal or standard input')
     .option(
-      '--no-possible-sessions',
-      'treat keys that only look like sessions as cache, which a restart removes',
+      '--possible-sessions',
+      'copy the keys that only look like sessions, and let them survive a restart',
     )
+    .option('--no-possible-sessions', 'treat those keys as cache, without a question')
     .option('--replace', 'delete the data of an earlier takeover first')
     .option('--undo', 'put memcached back in service, with the kept keys')
-    .option('-y, --yes', 'ask nothing, and copy the keys that may be sessions')
+    .option('-y, --yes', 'ask nothing')
     .addOption(new Option('--apply-addresses').hideHelp())
     .addHelpText(
       'after',
@@ -56,7 +57,7 @@ After a takeover, the command only adds the prefixes of --keep.
 Examples:
   raftcached takeover
   raftcached takeover --cookie
-  raftcached takeover --keep _session_id: --no-possible-sessions --yes
+  raftcached takeover --keep cart: --yes
   raftcached takeover --undo`,
     )
     .action(act)
@@ -68,7 +69,7 @@ async function act(flags: TakeoverFlags): Promise<void> {
     (LIST_NAMES.some((name) => flags[name]) ||
       flags.replace ||
       flags.cookie ||
-      !flags.possibleSessions)
+      flags.possibleSessions !== undefined)
   ) {
     throw new Error('--undo copies the keys that the server keeps: give no other flag than --yes')
   }

@@ -30,7 +30,7 @@ const REQUESTS = {
   backup: 'backup\r\n',
   /** The same items, under another name in the server's audit trail. */
   export: 'backup export\r\n',
-  /** In cache mode, only the kept items and the possible sessions. */
+  /** In cache mode, only the kept items, and the possible sessions of a store that persists them. */
   kept: 'backup kept\r\n',
 } as const
 

@@ -19,6 +19,7 @@ export const MISSING_OPTIONS: Readonly<Record<'serve' | 'addsrv', readonly Missi
   addsrv: [
     { names: ['listen', 'hip'], instead: 'use --cip' },
     { names: ['cluster', 'peers', 'join'], instead: 'use --lb' },
+    { names: ['joinAsCopy'], instead: 'start a new server with an empty data directory' },
     { names: ['extended'], instead: 'use --idle-timeout' },
     {
       names: [

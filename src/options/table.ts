@@ -162,6 +162,12 @@ const OPTIONS = {
     group: 'cluster',
     commands: ['serve'],
   },
+  joinAsCopy: {
+    flags: '--join-as-copy',
+    help: "join the cluster even if the data directory is a copy of another member's, as in a machine image",
+    group: 'cluster',
+    commands: ['serve'],
+  },
   peers: {
     flags: '--peers <list>',
     help: 'form a cluster of these servers, as host,host,host with optional ports for peers; all need the same list and --cluster-key',
@@ -333,7 +339,7 @@ const OPTIONS = {
   cacheMode: {
     flags: '--cache-mode',
     help: 'a faster cache, and a flush spares the kept keys',
-    negationHelp: 'turn cache mode off (default: unchanged, initially off)',
+    negationHelp: 'turn cache mode off (default: unchanged; the first kept entry turns it on)',
     group: 'eviction',
     commands: ['serve'],
     commonIn: ['serve'],

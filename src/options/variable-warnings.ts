@@ -23,7 +23,7 @@ const BACKUP_VARIABLES = ['every', 'keep', 'to', 'with-cache'].map((name) =>
 )
 /** The other variables of the commands that end by themselves. A test compares this with their flags. */
 const OF_SHORT_COMMANDS =
-  /^RAFTCACHED_(ADDRESS|CANCEL|CAS|DELAY|EXPIRES|FLAGS|FOLLOW|FULL|JSON|LOCAL|LOST|NO_POSSIBLE_SESSIONS|PREFIX|RAW|RESTORE_PREFIX|TIMEOUT|WAIT|WATCH)$/
+  /^RAFTCACHED_(ADDRESS|CANCEL|CAS|DELAY|EXPIRES|FLAGS|FOLLOW|FULL|JSON|LOCAL|LOST|(NO_)?POSSIBLE_SESSIONS|PREFIX|RAW|RESTORE_PREFIX|TIMEOUT|WAIT|WATCH)$/
 
 /** Each option has no effect beside any of the listed ones. */
 const SUPERSEDED_BY: { readonly [name in FlagName]?: readonly FlagName[] } = {

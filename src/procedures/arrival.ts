@@ -4,7 +4,6 @@ import { explain } from '../admin/explain.ts'
 import { pauseText } from '../admin/format.ts'
 import { listenerText } from '../io/listen-points.ts'
 import { STAGED_SOCKET } from '../options/service-paths.ts'
-import type { EvictionLists } from '../protocol/cluster/eviction-settings.ts'
 import {
   describeList,
   formsOf,
@@ -13,13 +12,18 @@ import {
   prefixesOf,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { Token } from '../protocol/cluster/token.ts'
+import { escapeKey } from '../protocol/escaped-key.ts'
+import type { StatLines } from '../protocol/memcached/stat-lines.ts'
 import { describeClientSettings } from '../protocol/programs/client-settings.ts'
 import { softwareOfPrefix } from '../protocol/programs/known-keys.ts'
+import { withCompanions } from '../protocol/programs/session-values.ts'
 import { counted, shellWord } from '../protocol/words.ts'
 import type { GivenAddress } from '../server/discovery/token/peer-address.ts'
 import { mayServe } from '../server/log/directory-marks.ts'
+import { fateOf } from '../transfer/memcached/fates.ts'
+import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
 import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
-import { selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
+import { persistsSessionsIn, selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
 import { scanSessions } from '../transfer/memcached/session-scan.ts'
 import { describeKeys } from '../transfer/memcached/user-groups.ts'
 import { markDataAside } from './data.ts'
@@ -57,6 +61,7 @@ export interface Admitted {
   readonly token: Token
   /** The leader's cluster ID, which a recovery changes. */
   readonly clusterId: string | null
+  readonly hasLeader: boolean
   readonly given: GivenAddress
 }
 
@@ -78,7 +83,9 @@ export async function arriveEmpty(
       `a process other than ${MEMCACHED} holds ${listenerText(listener)}: stop it, and copy its sessions later with raftcached client import --from-memcached HOST:PORT`,
     )
   })
-  const mayResume = token && data.clusterId === admitted.clusterId && mayServe(data)
+  // A copy would stay out of a cluster that works without it, but may be needed by one that does not.
+  const isSpare = data.isCopy && admitted.hasLeader
+  const mayResume = token && data.clusterId === admitted.clusterId && mayServe(data) && !isSpare
   const options = await prepareMembership(host, admitted.token, admitted.given)
   await enter(run, options, mayResume ? null : data)
 }
@@ -92,10 +99,10 @@ export async function arriveFromMemcached(
   await assertReplaceable(host)
   const memcached = await examineMemcached(run, await readConfig(host, 'strict'))
   const { peer, listeners } = memcached
-  await adviseOnSoftware(run, admitted, peer)
+  const missed = await adviseOnSoftware(run, admitted, peer)
   await beginProcedure(run, { procedure: 'join', origin: 'memcached' })
   const transfer = (await mayCopy(run, admitted, false))
-    ? await startCopy(run, admitted, peer, null)
+    ? await startCopy(run, admitted, peer, null, missed)
     : null
   await adoptListeners(host, listeners)
   const options = await prepareMembership(host, admitted.token, admitted.given)
@@ -120,11 +127,11 @@ export async function arriveFromServer(
   await host.start(SERVICE)
   const access = { ...(await serviceAccess(run)) }
   const source = run.using(new ClusterPeer(access))
-  const lists = listsIn(await run.askStats(source, 'settings'))
-  await adviseOnSoftware(run, admitted, source)
+  const settings = await run.askStats(source, 'settings')
+  const missed = await adviseOnSoftware(run, admitted, source)
   await beginProcedure(run, { procedure: 'join', origin: 'standalone' })
   const isCopied = await mayCopy(run, admitted, isDataOf(data, admitted.token))
-  const transfer = isCopied ? await startCopy(run, admitted, source, lists) : null
+  const transfer = isCopied ? await startCopy(run, admitted, source, settings, missed) : null
   const options = await prepareMembership(host, admitted.token, admitted.given)
   await guardPort(host)
   const close = async (): Promise<void> => {
@@ -146,13 +153,17 @@ export async function arriveFromServer(
   run.operator.say(`Clients waited for at most ${pauseText(openedMs - closingMs)}.`)
 }
 
-/** Recognizes software by the prefixes that the cluster keeps, and by the items of this machine's server. */
+/**
+ * Recognizes software by the prefixes that the cluster keeps, and by the items of this machine's server.
+ * @returns the keys of that server which are or may be sessions, and which the cluster does not keep.
+ */
 async function adviseOnSoftware(
   run: ProcedureRun,
   { token }: Admitted,
   source?: Peer,
-): Promise<void> {
+): Promise<readonly SurveyedPrefix[]> {
   const software = new Set<string>()
+  let missed: readonly SurveyedPrefix[] = []
   const note = (name?: string | null): void => {
     if (name) software.add(name)
   }
@@ -161,6 +172,7 @@ async function adviseOnSoftware(
     const lists = listsIn(await cluster.stats('settings'))
     for (const prefix of prefixesOf(lists.keep)) note(softwareOfPrefix(prefix))
     const scan = source && (await scanSessions(run.io, source, lists))
+    missed = scan?.missed ?? []
     for (const name of scan?.software ?? []) note(name)
     if (scan?.commands.length) {
       const keys = describeKeys(scan.missed.filter(({ known }) => known))
@@ -173,6 +185,7 @@ async function adviseOnSoftware(
   }
   cluster.close()
   for (const line of describeClientSettings(software)) run.operator.say(line)
+  return missed
 }
 
 /** Makes the next start of the service that of a member. @param earlier Data that the member must not use. */
@@ -199,16 +212,18 @@ async function mayCopy(
   return false
 }
 
-/** @param ownLists Those of a source that is a raftcached server. */
+/** @param own The settings of a source that is a raftcached server. @param missed See `adviseOnSoftware`. */
 async function startCopy(
   run: ProcedureRun,
   { token }: Admitted,
   source: Peer,
-  ownLists: EvictionLists | null,
+  own: StatLines | null,
+  missed: readonly SurveyedPrefix[],
 ): Promise<Transfer> {
   const target = run.using(new ClusterPeer(accessByToken(run.io, token)))
-  const lists = listsIn(await run.askStats(target, 'settings'))
-  const kept = selectKept(lists)
+  const settings = await run.askStats(target, 'settings')
+  const kept = selectKept(listsIn(settings))
+  const ownLists = own && listsIn(own)
   for (const word of ownLists?.keep ?? []) {
     if (prefixesOf([word]).every(kept.includes)) continue
     run.operator.warn(
@@ -221,8 +236,18 @@ async function startCopy(
       `the cluster can evict ${describeList([word])}, which this server keeps: run raftcached config keep-id --add ${shellWord(describeList([word]))}`,
     )
   }
+  const guesses = [settings, own].some((each) => each && persistsSessionsIn(each))
+  const dropped = missed.filter(
+    (row) => !row.known && !(ownLists && fateOf(row, ownLists) !== 'copy'),
+  )
+  if (!guesses && dropped.length > 0) {
+    run.operator.warn(
+      `the cluster does not keep ${describeKeys(dropped)}, so those keys stay behind as cache: if they are sessions, press Ctrl-C, keep them with raftcached config on a member, and join again`,
+    )
+  }
   run.operator.say('Copying the sessions that the cluster does not have yet')
-  const selection = selectForJoin(lists, ownLists)
+  const forms = missed.flatMap(({ known }) => (known?.form ? withCompanions(known.form) : []))
+  const selection = selectForJoin(settings, own, formsOf(forms.map(escapeKey)))
   return Transfer.start(run, {
     source,
     target,

@@ -151,11 +151,11 @@ async function testAdmission(
   const address = await memberAddress(host, given, token)
   const leader = await checkAdmission(run, token, address, request, returnsTo)
   // Without a leader, the token has later addresses than the configuration.
-  if (leader.leader === null) return { token, clusterId: leader.cluster, given }
+  if (leader.leader === null) return { token, clusterId: leader.cluster, hasLeader: false, given }
   const members = leader.members.toSorted(
     (a, b) => Number(b.id === leader.server) - Number(a.id === leader.server),
   )
-  return { token: { ...token, members }, clusterId: leader.cluster, given }
+  return { token: { ...token, members }, clusterId: leader.cluster, hasLeader: true, given }
 }
 
 async function settle(

@@ -19,11 +19,8 @@ export interface Operator {
   /** Prints a line of progress. */
   readonly note: (line: string) => void
   readonly warn: (warning: string) => void
-  /**
-   * @param unattended The flags with which a script gets the same result; `--yes` by default.
-   * @throws Error unless the operator agrees.
-   */
-  readonly confirm: (question: string, unattended?: string) => Promise<void>
+  /** @throws Error unless the operator agrees. */
+  readonly confirm: (question: string) => Promise<void>
   /** The answer is not echoed, and is empty if nobody can be asked. */
   readonly askSecret: (question: string) => Promise<string>
   /** The first answer is the default, also if nobody can be asked. */

@@ -58,12 +58,6 @@ export function chosenLists(typed: TypedLists, options: Partial<ServeFlags>): Ch
   })
 }
 
-/** Whether the operator, or an earlier takeover, has set a mode in which possible sessions survive a restart. */
-export function rejectsVolatileCache(sources: OptionSources): boolean {
-  const { persistSessions } = resolveOptions(sources)
-  return persistSessions === true || isOff(sources, 'volatileCache') || isOff(sources, 'cacheMode')
-}
-
 function isSet(sources: OptionSources, name: keyof ServeFlags): boolean {
   const variable = sources.variables[variableOf('serve', name)]
   return resolveOptions(sources)[name] !== undefined || Boolean(variable)
@@ -76,7 +70,7 @@ function isOff(sources: OptionSources, name: keyof ServeFlags): boolean {
 /** A mode that the operator has set stays, unless it would lose keys that are copied. */
 export function settingsFor(
   sources: OptionSources,
-  { lists, isVolatile, persistsSessions, acceptsPossible }: Recommendation,
+  { lists, isVolatile, persistsSessions }: Recommendation,
 ): OptionTexts {
   const { config } = sources
   const options = resolveOptions(sources)
@@ -106,16 +100,9 @@ export function settingsFor(
   suggest('cacheMode', '1')
   if (isVolatile) suggest('volatileCache', '1')
   else if (!isOff(sources, 'volatileCache')) settings.volatileCache = ''
-  if (persistsSessions && !isOff(sources, 'volatileCache') && !isOff(sources, 'cacheMode'))
-    suggest('persistSessions', '1')
-  if (!acceptsPossible && options.persistSessions) settings.persistSessions = ''
+  if (persistsSessions || options.persistSessions)
+    settings.persistSessions = persistsSessions ? '1' : ''
   suggest('whenFull', 'evict')
-  if (!isVolatile && resolveOptions(sources, settings).volatileCache) {
-    const source = config.volatileCache ? 'memcached.conf' : "the unit's ExecStart="
-    throw new Error(
-      `a volatile cache would lose keys that may be sessions: remove --volatile-cache from ${source}`,
-    )
-  }
   return settings
 }
 

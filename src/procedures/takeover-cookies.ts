@@ -70,13 +70,13 @@ function isOpen(session: FoundSession, recommendation: Recommendation): boolean 
 async function askAbout(operator: Operator, session: FoundSession): Promise<GroupVerdict> {
   const { role, known, entry } = session
   for (const line of describeEntry(session)) operator.say(line)
-  if (!entry) return 'both'
+  if (!entry) return operator.choose(QUESTION, ['cache', 'sessions', 'both', 'unsure'])
   if (known && !known.form) return 'sessions'
   const verdict = await operator.choose(
     QUESTION,
     role === 'session' && !entry.isShared && !entry.missedCount
       ? ['sessions', 'cache', 'both', 'unsure']
-      : ['unsure', 'sessions', 'cache', 'both'],
+      : ['cache', 'sessions', 'both', 'unsure'],
   )
   if (verdict === 'both')
     operator.say(`No entry can then keep the sessions alone: ${GIVE_A_PREFIX}.`)

@@ -1,12 +1,13 @@
 /** Shows the keys of memcached, and lets the operator say which of them are sessions. It changes nothing. */
 
 import { formsOf, prefixesIn } from '../protocol/cluster/eviction-settings.ts'
+import { mayBeKeptUnasked } from '../protocol/cluster/known-sessions.ts'
 import { printableMessage } from '../protocol/printable.ts'
 import { KeyForm } from '../protocol/programs/key-forms.ts'
 import { mustSurvive } from '../protocol/programs/possible-sessions.ts'
 import type { FoundSession } from '../transfer/cookie/search.ts'
 import { retrying } from '../transfer/memcached/copy.ts'
-import type { GroupVerdict, Presumption } from '../transfer/memcached/fates.ts'
+import { fateOf, type GroupVerdict, type JudgedRow } from '../transfer/memcached/fates.ts'
 import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
 import type { Peer } from '../transfer/memcached/peer.ts'
 import type {
@@ -26,16 +27,16 @@ const ABOUT_QUESTIONS = `Some programs store sessions under random keys, and oth
   cache     is lost now and at each restart, as with memcached
   both      if sessions and cache have the same form; such keys survive a restart, but not a flush
   unsure    likewise`
-const VERDICTS: readonly GroupVerdict[] = ['sessions', 'cache', 'both', 'unsure']
+/** The first is the default, which guesses nothing. */
+const VERDICTS = ['cache', 'sessions', 'both', 'unsure'] as const
 /** The last question covers all smaller groups. */
 const QUESTIONS_MAX = 10
-const TREAT_AS_CACHE =
-  'if the keys marked "copied" are only cache, add --no-possible-sessions, and a restart removes them'
 
 export interface KeyRequest {
   readonly memcached: Peer
   readonly chosen: ChosenLists
-  readonly presumption: Presumption
+  /** Whether the keys that only look like sessions persist; absent unless an option says so. */
+  readonly possibleSessions: boolean | undefined
   /** The memory limit of the new server. */
   readonly limitBytes: number
   /** The session cookie, if the operator has given one already. */
@@ -51,13 +52,14 @@ export interface KeyChoice {
 
 export async function chooseKeys(run: ProcedureRun, request: KeyRequest): Promise<KeyChoice> {
   const { operator } = run
-  const { chosen, presumption } = request
+  const { chosen, possibleSessions } = request
+  const isGuessWanted = possibleSessions === true
   const verdicts = new Map<SurveyedPrefix, GroupVerdict>()
   const proven: ProvenEntry[] = []
   let isCookieFound = false
   let found = await surveyWith(run, request, proven)
   const current = (): Recommendation =>
-    recommend(found, chosen, { presumption, verdicts, proven, isCookieFound })
+    recommend(found, chosen, { isGuessWanted, verdicts, proven, isCookieFound })
   let shown = ''
   const showIfChanged = (): void => {
     const report = surveyReport(found, current())
@@ -73,35 +75,38 @@ export async function chooseKeys(run: ProcedureRun, request: KeyRequest): Promis
   if (proven.length > 0) found = await surveyWith(run, request, proven)
   for (const [{ key }, verdict] of answers) {
     const row = possibleRowOf(key, found)
-    if (row && verdict) verdicts.set(row, verdict)
+    if (row && verdict && possibleSessions !== false) verdicts.set(row, verdict)
   }
   showIfChanged()
 
-  const undecided = recommend(found, chosen, { presumption: 'unsure', proven }).rows.flatMap(
-    ({ fate, known }, at) => (fate === 'copy' && !known ? (found.prefixes[at] ?? []) : []),
+  const { lists } = current()
+  const undecided = found.prefixes.filter(
+    (row) => !row.known && fateOf(row, lists) === 'copy' && !verdicts.has(row),
   )
-  const asked = presumption === 'cache' ? [] : undecided.filter((row) => !verdicts.has(row))
-  for (const [at, rows] of questionsFor(asked).entries()) {
-    const judged = current().rows
-    const isCache = rows.every((row) => judged[found.prefixes.indexOf(row)]?.verdict === 'cache')
-    const presumed = isCache ? 'cache' : 'unsure'
+  for (const [at, rows] of questionsFor(
+    possibleSessions === undefined ? undecided : [],
+  ).entries()) {
     const introduction = at === 0 ? `${ABOUT_QUESTIONS}\n` : ''
-    const verdict = await operator.choose(introduction + questionOn(rows), beginningWith(presumed))
-    if (verdict !== presumed) for (const row of rows) verdicts.set(row, verdict)
+    const verdict = await operator.choose(introduction + questionOn(rows), VERDICTS)
+    if (verdict !== 'cache') for (const row of rows) verdicts.set(row, verdict)
   }
   showIfChanged()
 
   const recommendation = current()
   for (const warning of recommendation.warnings) operator.warn(warning)
-  const isGuess = recommendation.rows.some(
-    ({ fate, verdict }) => fate === 'copy' && verdict === 'unsure',
-  )
-  if (isGuess && presumption === 'unsure') operator.warn(TREAT_AS_CACHE)
-  if (recommendation.acceptsPossible || !recommendation.persistsSessions)
+  const isDeclined =
+    possibleSessions === false || [chosen.keep, chosen.keepId].some((list) => list?.length === 0)
+  if (isDeclined || !recommendation.rows.some(isCrowdedOut))
     return { found, recommendation, sessions }
   throw new Error(
-    'without possible sessions, a restart would lose the keys marked "copied": omit --no-possible-sessions, or add their prefixes to --keep or to --except',
+    'the lists have no room for all recognized sessions: cover several with a shorter prefix in --keep, or add --possible-sessions to save them by their look, or --no-possible-sessions to lose them',
   )
+}
+
+/** A key that a visitor may have shaped must not stop the takeover. */
+function isCrowdedOut({ known, fate, verdict }: JudgedRow): boolean {
+  if (fate !== 'cache' || !verdict || known?.use !== 'session') return false
+  return known.form !== undefined || mayBeKeptUnasked(known)
 }
 
 async function surveyWith(
@@ -131,7 +136,7 @@ function possibleRowOf(key: string, { prefixes }: MemcachedSurvey): SurveyedPref
   )
 }
 
-/** The likely sessions come first, because the answer about those changes the default for the others. */
+/** The likely sessions come first, so that they get a question of their own. */
 function questionsFor(rows: readonly SurveyedPrefix[]): (readonly SurveyedPrefix[])[] {
   const isLikely = (row: SurveyedPrefix): boolean => Boolean(row.isNamedSessions || row.partlyOf)
   const groups = [rows.filter(isLikely), rows.filter((row) => !isLikely(row))]
@@ -147,8 +152,4 @@ function questionOn(rows: readonly SurveyedPrefix[]): string {
   const count = sumOf(rows, 'items')
   const names = printableMessage(describeNames(rows))
   return `What ${count === 1 ? 'is this key' : `are these ${count} keys`} (${names})?${hint}`
-}
-
-function beginningWith(first: GroupVerdict): [GroupVerdict, ...GroupVerdict[]] {
-  return [first, ...VERDICTS.filter((each) => each !== first)]
 }

@@ -15,7 +15,6 @@ import { sizeText } from '../protocol/words.ts'
 import { peakMemoryBytes } from '../server/limits/peak-memory.ts'
 import { smallItemsWarning } from '../server/limits/small-items.ts'
 import { describeSurvival, isProven } from '../transfer/cookie/report.ts'
-import type { Presumption } from '../transfer/memcached/fates.ts'
 import { assertKeysFit } from '../transfer/memcached/key-limit.ts'
 import type { Recommendation } from '../transfer/memcached/recommendation.ts'
 import { softwareIn } from '../transfer/memcached/session-scan.ts'
@@ -36,21 +35,14 @@ import type { ProcedureRun } from './run.ts'
 import { assertInstalled } from './service.ts'
 import type { MemcachedConfig } from './service-options.ts'
 import { optionSources, readConfig, serviceOverrides } from './service-options.ts'
-import type { OptionSources } from './settings.ts'
-import {
-  chosenLists,
-  describeModes,
-  rejectsVolatileCache,
-  resolveOptions,
-  settingsFor,
-} from './settings.ts'
+import { chosenLists, describeModes, resolveOptions, settingsFor } from './settings.ts'
 import { httpAddressOf } from './socket-addresses.ts'
 import type { HostState } from './state.ts'
 import { chooseKeys } from './takeover-keys.ts'
 
 export interface TakeoverRequest extends TypedLists {
   readonly replace?: boolean
-  /** False if the keys that only look like sessions are cache. */
+  /** Whether the keys that only look like sessions persist. By default, they are cache. */
   readonly possibleSessions?: boolean
   /** Whether a script runs the takeover. */
   readonly yes?: boolean
@@ -101,7 +93,7 @@ export async function planTakeover(
   const { found, recommendation, sessions } = await chooseKeys(run, {
     memcached,
     chosen,
-    presumption: presumptionFor(flags, sources),
+    possibleSessions: flags.possibleSessions ?? (options.persistSessions || undefined),
     limitBytes: options.memoryLimit,
     cookie: flags.cookie,
   })
@@ -133,7 +125,7 @@ export async function planTakeover(
   const ignored = variableWarnings('serve', sources.variables)
   for (const warning of [...ignored, ...prefixWarnings({ ...options, ...flags })]) warn(warning)
   const losesSessions = recommendation.rows.some(
-    ({ known, fate }) => known?.use === 'session' && fate === 'cache',
+    ({ known, fate, verdict }) => known?.use === 'session' && fate === 'cache' && !verdict,
   )
   if (losesSessions && !LIST_NAMES.some((name) => flags[name])) {
     throw new Error(
@@ -152,15 +144,6 @@ export async function planTakeover(
     isLoginLossAccepted: loss.isOfNewKeys,
   }
   return { peer: memcached, listeners, config, recommendation, clients }
-}
-
-/** Scripts were written for releases that copied all possible sessions, and so were earlier settings. */
-function presumptionFor(
-  { possibleSessions, yes }: TakeoverRequest,
-  sources: OptionSources,
-): Presumption {
-  if (possibleSessions === false) return 'cache'
-  return yes || rejectsVolatileCache(sources) ? 'unsure' : 'byEvidence'
 }
 
 async function assertMayTakeOver(

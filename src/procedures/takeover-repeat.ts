@@ -30,6 +30,7 @@ import type { TakeoverRequest } from './takeover-plan.ts'
 
 const CHANGE_MS = 10_000
 const MODE_STAYS = `a repeated takeover changes no mode, so possible sessions still survive a restart: in ${ENVIRONMENT_FILE}, remove RAFTCACHED_PERSIST_SESSIONS and set RAFTCACHED_VOLATILE_CACHE=1, and then restart the service`
+const GUESS_STAYS_OFF = `a repeated takeover changes no mode: for possible sessions, set RAFTCACHED_PERSIST_SESSIONS=1 in ${ENVIRONMENT_FILE}, and restart the service`
 
 export async function repeatTakeover(
   run: ProcedureRun,
@@ -53,6 +54,8 @@ export async function repeatTakeover(
     const { cacheMode, volatileCache, persistSessions } = await serviceOptions(host)
     if (persistSessions || (cacheMode && !volatileCache)) operator.warn(MODE_STAYS)
   }
+  if (request.possibleSessions && !(await serviceOptions(host)).persistSessions)
+    operator.warn(GUESS_STAYS_OFF)
   const unchanged = 'raftcached has already replaced memcached, and nothing more has to change.'
   if (!LIST_NAMES.some((name) => request[name])) return operator.say(unchanged)
   const options = await serviceOptions(host)

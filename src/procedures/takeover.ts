@@ -50,10 +50,7 @@ export function takeOver(run: ProcedureRun, request: TakeoverRequest): Promise<v
     steps: {
       async plan(state) {
         plan = await planTakeover(run, state, request)
-        const { rows } = plan.recommendation
-        const dropsPossible = rows.some(({ fate, verdict }) => fate === 'cache' && verdict)
-        const unattended = dropsPossible ? '--yes --no-possible-sessions' : '--yes'
-        await operator.confirm('Replace memcached?', unattended)
+        await operator.confirm('Replace memcached?')
       },
       configure: () => configure(run, prepared(plan)),
       async copy() {
@@ -114,8 +111,9 @@ async function copyToStaged(
     throw new Error(`${SERVICE} has outdated items in another directory: move its --data away`)
   }
   const settings = await run.askStats(target, 'settings')
-  const isKeptOnly = settings.has('volatile_cache') || !recommendation.acceptsPossible
-  const selection = (isKeptOnly ? selectKept : selectSurviving)(listsIn(settings))
+  const selection = recommendation.persistsSessions
+    ? selectSurviving(settings)
+    : selectKept(listsIn(settings))
   run.operator.say('Copying the keys while memcached still serves')
   const transfer = await Transfer.start(run, { source, target, selection })
   await transfer.assertComplete()

@@ -2,7 +2,6 @@
 
 import { dirname } from 'node:path'
 import type { Io } from '../io/io.ts'
-import { listsIn } from '../protocol/cluster/eviction-settings.ts'
 import { textOf } from '../protocol/latin1.ts'
 import { withoutIds } from '../protocol/programs/hidden-ids.ts'
 import { counted } from '../protocol/words.ts'
@@ -163,5 +162,5 @@ export class Transfer {
 
 /** The keys that go back to memcached. */
 export async function survivingKeysOf(run: ProcedureRun, store: Peer): Promise<Selection> {
-  return selectSurviving(listsIn(await run.askStats(store, 'settings')))
+  return selectSurviving(await run.askStats(store, 'settings'))
 }

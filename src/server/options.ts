@@ -55,6 +55,8 @@ export interface ServerOptions {
   readonly peerList?: PeerList | undefined
   /** Whether the server creates the cluster of `token`, unless its directory belongs to a cluster. */
   readonly isFounder?: boolean | undefined
+  /** With a token: whether a copy of a member's directory may become a new member at another address. */
+  readonly joinsAsCopy?: boolean | undefined
   /** With a token: chooses the hosts of `peer` and `advertiseSip` again while the server runs. */
   readonly ownAddress?: OwnAddress | undefined
   /** If present, the server runs alone and opens no peer port; see standalone.ts. */

@@ -288,10 +288,15 @@ export class Server {
   }
 
   /** A token member opens its ports as soon as another member can answer its clients. */
-  #beginRelay({ term = 0 }: Found): void {
+  #beginRelay({ term = 0, arrival }: Found): void {
     const { gateway } = this
-    const { token, advertiseSip, peer, followsFailure } = this.#options
+    const { token, advertiseSip, peer, followsFailure, joinsAsCopy } = this.#options
     if (!token || !this.#relayServer || followsFailure) return
+    const isAtOwnAddress = token.members.some(
+      ({ id, sip, sport }) => id === this.id && sip === peer.host && sport === peer.port,
+    )
+    // The clients of a copy that will stay out of the cluster must not reach its data (clone-rules.ts).
+    if (arrival.why !== null && !joinsAsCopy && !isAtOwnAddress) return
     const relay = new MemberRelay({
       ...this.#options,
       transport: this.#transport,

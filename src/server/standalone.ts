@@ -13,12 +13,14 @@ import { type Advice, advise, renderAdvice, subcommand } from '../options/advice
 import {
   areSameLists,
   hasDeclaredCache,
+  isEvicting,
   NO_EVICTION,
   protocolForLists,
   STILL_EVICTS,
+  withLists,
 } from '../protocol/cluster/eviction-settings.ts'
 import type { Changed } from '../protocol/cluster/settings.ts'
-import { areSameSettings } from '../protocol/cluster/settings.ts'
+import { areSameSettings, persistsSessions } from '../protocol/cluster/settings.ts'
 import {
   describeChanged,
   describeOverridden,
@@ -31,8 +33,9 @@ import {
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
 import { counted } from '../protocol/words.ts'
+import { listsForSessions } from './cache/session-keeper.ts'
 import { type LoggedCache, removalsOfCache } from './cache/volatile/logged-cache.ts'
-import { describeEmptying, hasDisposableCache, sparesSessions } from './keystore/emptying.ts'
+import { describeEmptying, hasDisposableCache } from './keystore/emptying.ts'
 import { type Arrival, checkLocation } from './log/fingerprint.ts'
 import { type Identity, loadIdentity } from './log/identity.ts'
 import { VoteCorruptError, VoteFile, VoteMissingError } from './log/vote-file.ts'
@@ -171,12 +174,13 @@ export async function lead(
       `${flag === '--cache-mode' ? 'cache mode' : 'a volatile cache'} needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit ${flag}`,
     )
   }
-  const next = withStartOptions(raft.config, options, items, replica.clocks.unixMs)
+  const asked = withStartOptions(raft.config, options, items, replica.clocks.unixMs)
+  const isVolatile = options.isVolatile === true && isEvicting(asked.eviction)
+  const sparesPossible = isVolatile ? options.persistsSessions === true : persistsSessions(asked)
+  const next = isVolatile && !sparesPossible ? withSessionsOnDisk(replica, asked) : asked
   const lists = next.eviction ?? NO_EVICTION
-  const isVolatile = options.isVolatile === true && lists.evict.length > 0
-  const { persistsSessions = false } = options
-  const sparesPossible = isVolatile ? persistsSessions : sparesSessions(next)
   const removeCache = async (): Promise<number> => {
+    if (replica.isRestored) return 0 // a restore brings back exactly what its file has
     const countBefore = items.count
     for (const line of removalsOfCache(replica.machine, lists, sparesPossible, loggedCache)) {
       await complete(() => ({ isDone: replica.proposeInternal(line, 1), why: 'the log is busy' }))
@@ -191,11 +195,11 @@ export async function lead(
     const count = await removeCache()
     const removed = `the volatile cache has removed ${counted(count, 'evictable item')} from the disk`
     if (count > 0) logger.warn({}, removed)
-    if (!hasDeclaredCache(lists) && !persistsSessions) logger.warn({}, NOTHING_KEPT)
+    if (!hasDeclaredCache(lists) && !sparesPossible) logger.warn({}, NOTHING_KEPT)
   } else if (options.isVolatile) logger.warn({}, `${volatileFlagOf(options)} ${NOTHING_VOLATILE}`)
   if (!areSameAtStart(next, raft.config)) {
     const isNew = items.count === 0 && raft.config.eviction === undefined
-    for (const text of isNew ? [] : describeChanged(raft.config, next)) logger.warn({}, text)
+    for (const text of isNew ? [] : describeChanged(raft.config, asked)) logger.warn({}, text)
     await complete(() => ({ isDone: admin.changeConfig(next), why: 'the settings are not logged' }))
     await applied()
   }
@@ -209,8 +213,17 @@ export async function lead(
     })
   }
   proposer.isTrimmingPaused = false
-  if (isVolatile) replica.startVolatileCache(persistsSessions)
+  if (isVolatile) replica.startVolatileCache(sparesPossible)
   replica.outliveDisk()
+}
+
+/** Keeps the well-known sessions that a first start with a volatile cache would remove from the disk. */
+function withSessionsOnDisk({ state, proposer, clocks }: Replica, config: Config): Config {
+  const { items } = state.machine
+  while (items.evictable?.isCounting) items.countEvictable()
+  const lists = listsForSessions(state, config, true, proposer.memoryLimitBytes)
+  if (!lists) return config
+  return { ...config, eviction: withLists(config.eviction ?? NO_EVICTION, lists, clocks.unixMs) }
 }
 
 /**

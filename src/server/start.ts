@@ -37,6 +37,7 @@ export type ServerRole = Pick<
   | 'ownAddress'
   | 'peerList'
   | 'isFounder'
+  | 'joinsAsCopy'
 >
 
 /** What the caller has opened or chosen, beyond the flags. */

@@ -86,6 +86,13 @@ test('a setting is changed in all shards, through any server or load balancer', 
   expect(shards?.map(({ reads }) => reads)).toEqual(['lease', 'lease'])
 })
 
+test('eviction beside a kept prefix turns cache mode on in all shards', async () => {
+  await store('config', 'keep', 'all')
+  expect(await store('config', 'cache-mode')).toBe('cache-mode: off\n')
+  await store('config', 'evict', 'all')
+  expect(await store('config', 'cache-mode')).toMatch(/^cache-mode: on, /)
+})
+
 test('a new server joins the named shard, and the leader of that shard removes it', {
   timeout: 60_000,
 }, async () => {

@@ -77,6 +77,7 @@ test('`moved` confirms a copy after one of three members has left', async () => 
 test('`remove` takes the vote of the former ID of a copy', async () => {
   const outcome = await run(3, async (site, _, copy, leaving) => {
     copy.peerPort++
+    copy.joinsAsCopy = true
     copy.moveDisk(0)
     await site.world.runFor(5_000, () => copy.id !== copy.copiedId)
     site.forget(leaving)

@@ -73,8 +73,9 @@ export function register(program: Command): void {
       'after',
       `
 The backup contains every write of a kept key that was acknowledged before it began. In cache
-mode, it has only the kept keys and the possible sessions, unless the store keeps nothing or you add
---with-cache. A volatile cache is never included. The cluster stays available.
+mode, it has only the kept keys, unless the store keeps nothing or you add --with-cache. Under
+persist-sessions, it has the possible sessions too. A volatile cache is never included. The cluster
+stays available.
 The backup is read from a follower if possible, and verified before the file gets its final name.
 With - as the file, it is verified in $TMPDIR and then written to standard output; likewise for a
 named pipe or a device.

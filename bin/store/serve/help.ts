@@ -29,7 +29,7 @@ of them run. A server without data founds no cluster while a listed peer has dat
 
 const EXAMPLES = `
 Examples:
-  raftcached serve -m 64 --keep _session_id: --cache-mode --when-full evict
+  raftcached serve -m 64 --keep _session_id: --when-full evict
   raftcached serve --config /etc/memcached.conf`
 
 export function addHelp(command: Command): Command {

@@ -81,6 +81,7 @@ async function tokenRole(
   return {
     ...(await peerRole({ network: createHostNetwork(io), ...start, given, token, keys })),
     readToken: () => readTokenFile(io.disk, path),
+    joinsAsCopy: flags.joinAsCopy,
     isOnlyAddress: true,
     startOptions: startOptionsOf(given),
     advertiseCip: client.host,
@@ -105,6 +106,7 @@ async function listedPeersRole(
   if (given.sip !== undefined) assertAdvertisable(given.sip, await findIps(io, given.sip))
   return {
     keys: await watchKeys(io, logger, flags),
+    joinsAsCopy: flags.joinAsCopy,
     isOnlyAddress: true,
     startOptions: startOptionsOf(given),
     peer: { host: sip, port: sport },

@@ -44,9 +44,6 @@ export function settingWarnings(flags: ResolvedFlags, hasSocketUnit = false): st
     isMember &&
       flags.volatileCache &&
       `a member of a cluster has no volatile cache, and stores all items on disk: remove ${nameOf('volatileCache', '--volatile-cache')}`,
-    isMember &&
-      flags.persistSessions &&
-      `${nameOf('persistSessions', '--persist-sessions')} has no effect, because a member of a cluster stores all items on disk: remove the setting`,
     flags.given.tlsOptional &&
       !flags.tlsOptional &&
       `${nameOf('tlsOptional', '--tls-optional')} has no effect without a certificate: add --tls-cert and --tls-key`,
@@ -74,6 +71,7 @@ function idleVariableWarnings(flags: ResolvedFlags, hasSocketUnit: boolean): str
     [!isRoot(), ['user'], 'unless root starts the server'],
     [!flags.daemon, ['logfile'], 'without -d'],
     [!flags.join && !flags.peers, ['clusterKey'], 'without --peers or --join'],
+    [!flags.cluster && !flags.peers, ['joinAsCopy'], 'without --cluster or --peers'],
     [!flags.join, ['acceptPlain'], 'without --join'],
     [!isClustered(flags), ['zone', 'maxVoters', 'evictAfter'], 'on a single server'],
     [hasSocketUnit, ['listenBacklog'], "on systemd's sockets"],

@@ -35,6 +35,11 @@ export const EVICTION_SETTINGS = {
   keepId: optional(isList('keepId')),
   /** Like `except`, for the keys with these suffixes. Absent likewise. */
   exceptSuffix: optional(isList('exceptSuffix')),
+  /**
+   * The well-known prefixes that the server has added to `keep`, or that an operator has removed from it.
+   * The server never adds these again (known-sessions.ts). Absent likewise.
+   */
+  decided: optional(isPrefixList),
 }
 export type EvictionSettings = Shaped<typeof EVICTION_SETTINGS>
 export type EvictionLists = Omit<EvictionSettings, 'version'>
@@ -177,6 +182,11 @@ export function keptEntriesOf({ keep, keepId = [] }: EvictionLists): PrefixList 
   return [...keep, ...keepId]
 }
 
+/** Whether the lists tell kept keys from cache by at least one entry. */
+export function hasKeptEntry(lists: EvictionLists | undefined): boolean {
+  return isEvicting(lists) && keptEntriesOf(lists).length > 0
+}
+
 /** The protocol version that members need for these lists. */
 export function protocolForLists(lists: Partial<EvictionLists>): number {
   const forms = formsOf(lists.keepId).map(({ since }) => since)
@@ -200,8 +210,9 @@ export function withLists(
 
 /** Omits the optional lists that are empty. */
 function withoutEmptyLists<T extends EvictionLists>(lists: T): T {
-  const { except, keepId, exceptSuffix, ...required } = lists
-  const used = Object.entries({ except, keepId, exceptSuffix }).filter(([, list]) => list?.length)
+  const { except, keepId, exceptSuffix, decided, ...required } = lists
+  const optionals = { except, keepId, exceptSuffix, decided }
+  const used = Object.entries(optionals).filter(([, list]) => list?.length)
   return { ...required, ...Object.fromEntries(used) } as T
 }
 

@@ -9,6 +9,7 @@ import { canonicalUint32 } from '../numbers.ts'
 import { type EvictionLists, isEvicting } from './eviction-settings.ts'
 import { isCount, oneOf, optional, type Shaped } from './shape.ts'
 import { READ_MODES, type ReadMode } from './status.ts'
+import { SINCE } from './versions.ts'
 
 export const SETTING_VALUES = {
   /** Maximum value size in bytes. */
@@ -22,6 +23,8 @@ export const SETTING_VALUES = {
   cacheMode: optional(oneOf('on')),
   /** `evict`: as a last resort, the least used kept items are evicted. Absent: writes are refused. */
   whenFull: optional(oneOf('evict')),
+  /** Absent: see `persistsSessions`. */
+  persistSessions: optional(oneOf('on', 'off')),
   /**
    * `on`: the only voter accepts writes. The entry that adds a second voter removes the field. Only a
    * standalone server accepts the setting, and a restore or a recovery drops it.
@@ -42,6 +45,7 @@ interface Situation {
   readonly isSharded: boolean
   /** Whether the data directory may be a copy, which a member of a cluster would not serve. */
   readonly isUnconfirmed: boolean
+  readonly hasVolatileCache: boolean
 }
 
 export interface Setting {
@@ -53,6 +57,8 @@ export interface Setting {
   readonly field: Field
   /** Whether `raftcached config` lists it even while it has its default. */
   readonly isAlwaysListed?: boolean
+  /** The peer protocol version that all members need, unless any will do. */
+  readonly since?: number
   /** A value is one word in requests and statistics. */
   readonly defaultWord: string
   /** Whether the word is a number of bytes, which an operator may type with a unit. */
@@ -148,7 +154,7 @@ export const SETTINGS = [
         : word,
     help: [
       'on: storing a new cache item does not wait for the disk, and flush_all',
-      'removes only the cache. It needs evict. The default is off.',
+      'removes only the cache. It needs evict. The first kept entry turns it on.',
     ],
   },
   {
@@ -170,6 +176,30 @@ export const SETTINGS = [
       'What happens once kept items fill the memory. refuse (default): writes fail.',
       'evict: the least used kept items are evicted, which leaves an eighth of the',
       'memory for the cache. Locks are never evicted.',
+    ],
+  },
+  {
+    name: 'persist-sessions',
+    request: 'persist-sessions',
+    stat: 'possible_sessions',
+    title: 'persist-sessions',
+    field: 'persistSessions',
+    since: SINCE.persistSessions,
+    defaultWord: 'off',
+    canonical: (word) => (word === 'on' || word === 'off' ? word : null),
+    rule: 'persist-sessions is either on or off',
+    whyRefused: (word, { hasVolatileCache }) =>
+      hasVolatileCache
+        ? `the options of this server decide that: restart it with ${word === 'on' ? '--persist-sessions' : '--volatile-cache in place of --persist-sessions'}`
+        : null,
+    stored: (word) => (word === 'on' ? word : 'off'),
+    joined: (words) => (words.includes('on') ? 'on' : 'off'),
+    describe: (word) =>
+      word === 'on' ? 'on, cached keys that look like sessions are in backups and joins too' : word,
+    help: [
+      'on: backups and joins also carry the cached keys that look like sessions, and',
+      'so can bring outdated cache back. raftcached serve --persist-sessions turns it',
+      'on, and --volatile-cache turns it off. The default is off.',
     ],
   },
   {
@@ -209,8 +239,21 @@ export function settingNamed(name: SettingName): Setting {
   return SETTINGS.find((setting) => setting.name === name) as Setting
 }
 
-export function wordOf({ field, defaultWord }: Setting, values: SettingValues | undefined): string {
-  return String(values?.[field] ?? defaultWord)
+type RecordedValues = SettingValues & {
+  readonly startOptions?: { readonly persistsSessions?: boolean | undefined }
+}
+
+/** Whether the operator has asked the store to guess at sessions. Before 0.10.0, only the start recorded that. */
+export function persistsSessions({ persistSessions, startOptions }: RecordedValues): boolean {
+  return persistSessions ? persistSessions === 'on' : startOptions?.persistsSessions === true
+}
+
+function valueIn(values: RecordedValues, field: Field): SettingValues[Field] {
+  return field === 'persistSessions' && persistsSessions(values) ? 'on' : values[field]
+}
+
+export function wordOf({ field, defaultWord }: Setting, values: SettingValues = {}): string {
+  return String(valueIn(values, field) ?? defaultWord)
 }
 
 /** @param word In canonical form. */
@@ -222,8 +265,8 @@ export function withSetting<T extends SettingValues>(values: T, setting: Setting
 
 /** Only the settings of a configuration. */
 export function settingsOf(config: SettingValues): SettingValues {
-  const present = SETTINGS.filter(({ field }) => config[field] !== undefined)
-  return Object.fromEntries(present.map(({ field }) => [field, config[field]]))
+  const entries = SETTINGS.map(({ field }) => [field, valueIn(config, field)])
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined))
 }
 
 export function areSameSettings(a: SettingValues, b: SettingValues): boolean {
@@ -234,7 +277,7 @@ export function areSameSettings(a: SettingValues, b: SettingValues): boolean {
 export function joinedSettings(all: readonly SettingValues[]): SettingValues {
   let values: SettingValues = {}
   for (const setting of SETTINGS) {
-    if (all.every((each) => each[setting.field] === undefined)) continue
+    if (all.every((each) => valueIn(each, setting.field) === undefined)) continue
     values = withSetting(values, setting, setting.joined(all.map((each) => wordOf(setting, each))))
   }
   return withPortableReads(values)

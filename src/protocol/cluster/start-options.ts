@@ -5,9 +5,9 @@
  * differs from that record, so a start with unchanged options never undoes `raftcached config`.
  */
 
+import { withChosenLists } from './chosen-lists.ts'
 import {
   ALL_KEYS,
-  areSameLists,
   coversPrefix,
   type EvictionLists,
   type EvictionSettings,
@@ -23,12 +23,18 @@ import {
   shellWordsOf,
   unionOf,
   whyNoList,
-  withLists,
   withoutPrefixes,
 } from './eviction-settings.ts'
 import { describeLostProtection, uncovered } from './lost-protection.ts'
 import type { SettingValues, WhenFull } from './settings.ts'
-import { SETTINGS, type SettingName, settingNamed, withSetting, wordOf } from './settings.ts'
+import {
+  persistsSessions,
+  SETTINGS,
+  type SettingName,
+  settingNamed,
+  withSetting,
+  wordOf,
+} from './settings.ts'
 
 /** An absent option leaves its setting as it is. The field names are disk format. */
 export interface StartOptions {
@@ -44,7 +50,7 @@ export interface StartOptions {
   readonly exceptSuffix?: PrefixList | undefined
   /** Whether evictable items live in memory only. It holds for this process alone. */
   readonly isVolatile?: boolean | undefined
-  /** Whether a volatile cache leaves possible sessions on disk, likewise. */
+  /** Whether a volatile cache leaves possible sessions on disk. */
   readonly persistsSessions?: boolean | undefined
   readonly isCacheMode?: boolean | undefined
   readonly whenFull?: WhenFull | undefined
@@ -58,6 +64,7 @@ export interface StartRecord extends StartOptions {
 
 export interface StoredSettings extends SettingValues {
   readonly eviction?: EvictionSettings
+  readonly protocol?: number
   /** Absent if no start has recorded its options: before version 0.5, and in most clusters. */
   readonly startOptions?: StartRecord
 }
@@ -76,7 +83,6 @@ export function withStartOptions<T extends StoredSettings>(
   items: StoredItems,
   unixMs: number,
 ): T {
-  const current = stored.eviction ?? NO_EVICTION
   const changed = changedOptions(stored, options)
   const lists = listsWith(stored, options, items)
   const isOff = !isEvicting(lists)
@@ -85,10 +91,11 @@ export function withStartOptions<T extends StoredSettings>(
     ['item-size', changed.itemSizeMax?.toString()],
     ['cache-mode', isOff ? 'off' : cacheMode],
     ['when-full', changed.evicts === false ? 'refuse' : changed.whenFull],
+    ['persist-sessions', isOff ? undefined : persistWordOf(stored, options)],
   ]
-  let next = areSameLists(lists, current)
-    ? stored
-    : { ...stored, eviction: withLists(current, lists, unixMs) }
+  // Without a record, a first entry may be an old option that an upgrade applies again.
+  const mayEnterCacheMode = !declinesCacheMode(stored, options) && !isOfUnknownOrigin(stored)
+  let next = withChosenLists(stored, lists, unixMs, mayEnterCacheMode)
   for (const [name, word] of words) {
     if (word !== undefined) next = withSetting(next, settingNamed(name), word)
   }
@@ -104,6 +111,17 @@ export function withStartOptions<T extends StoredSettings>(
   return { ...next, startOptions: recordOf(stored.startOptions, applied, isDeferred) }
 }
 
+/** The choice outlasts its option, because a member of a cluster has neither of the two options. */
+function persistWordOf(stored: StoredSettings, options: StartOptions): string | undefined {
+  if (options.persistsSessions) return 'on'
+  return options.isVolatile && persistsSessions(stored) ? 'off' : undefined
+}
+
+/** Whether the latest option on the matter is `--no-cache-mode`. */
+export function declinesCacheMode(stored: StoredSettings, options?: StartOptions): boolean {
+  return (options?.isCacheMode ?? stored.startOptions?.isCacheMode) === false
+}
+
 /** The option that cannot take effect because eviction stays off, if it is new; otherwise null. */
 export function optionNeedingEviction(
   stored: StoredSettings,
@@ -116,8 +134,8 @@ export function optionNeedingEviction(
   return changed.isVolatile ? volatileFlagOf(options) : changed.isCacheMode ? '--cache-mode' : null
 }
 
-export function volatileFlagOf({ persistsSessions }: StartOptions): string {
-  return persistsSessions ? '--persist-sessions' : '--volatile-cache'
+export function volatileFlagOf(options: StartOptions): string {
+  return options.persistsSessions ? '--persist-sessions' : '--volatile-cache'
 }
 
 export function listsWith(
@@ -139,7 +157,10 @@ export function listsWith(
   return turnsOn ? { ...lists, evict: options.evict ?? [ALL_KEYS] } : lists
 }
 
-/** Each setting that differs from its given option: the name, the value in force, and the option's. */
+/**
+ * Each setting that differs from its given option: the name, the value in force, and the option's. A list
+ * may have more entries than its option.
+ */
 function differences(
   stored: StoredSettings,
   options: StartOptions,
@@ -163,7 +184,11 @@ function differences(
     ofList('evict', options.evicts ? options.evict : []),
     ofSetting('cache-mode', isCacheMode === undefined ? undefined : onOrOff(isCacheMode)),
     ofSetting('when-full', options.evicts ? whenFull : 'refuse'),
-  ].filter(([, inForce, given]) => given !== undefined && given !== inForce)
+    ofSetting('persist-sessions', options.persistsSessions ? 'on' : undefined),
+  ].filter(
+    ([name, inForce, given]) =>
+      given !== undefined && given !== inForce && !isApplied(stored, options, name),
+  )
 }
 
 /** One sentence for each given option that differs from the setting in force. */
@@ -176,10 +201,7 @@ export function describeOverridden(stored: StoredSettings, options: StartOptions
     const why = unfit.get(name)
     if (why)
       return `--${name} is not applied, because with the prefixes of raftcached config, ${why}: remove some`
-    const step = isApplied(stored, options, name)
-      ? 'nothing needs to change if you have added the other prefixes'
-      : `update the options, or run ${commandFor(stored, name, given)}`
-    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; ${step}`
+    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; update the options, or run ${commandFor(stored, name, given)}`
   })
 }
 
@@ -188,12 +210,12 @@ export function overriddenSettings(
   stored: StoredSettings,
   options: StartOptions,
 ): { readonly name: string; readonly command: string }[] {
-  return differences(stored, options)
-    .filter(([name]) => !isApplied(stored, options, name))
-    .map(([name, , given]) => ({ name, command: commandFor(stored, name, given) }))
+  return differences(stored, options).map(([name, , given]) => ({
+    name,
+    command: commandFor(stored, name, given),
+  }))
 }
 
-/** A list may have more prefixes than its option. */
 function isApplied({ eviction }: StoredSettings, options: StartOptions, setting: string): boolean {
   const name = listNamed(setting)
   if (!name || !options[name]?.length) return false

@@ -25,4 +25,8 @@ export const SINCE = {
   repeatedFlushes: 19,
   /** The log lines of empty-lines.ts, `followsOutage` in votes, and `cache` in a relay's reports. */
   outages: 19,
+  /** The record `decided` of the eviction settings, without which the server keeps nothing by itself. */
+  knownSessions: 19,
+  /** The setting `persistSessions`. */
+  persistSessions: 19,
 } as const

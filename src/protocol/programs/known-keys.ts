@@ -109,6 +109,12 @@ export function softwareOfPrefix(prefix: string): string | null {
   return first && first.marker !== second?.marker ? first.software : null
 }
 
+/** What precedes the marker; null unless the prefix ends in one. */
+export function namespaceOf(prefix: string): string | null {
+  const [pattern] = patternsOfPrefix(prefix)
+  return pattern ? prefix.slice(0, -pattern.marker.length) : null
+}
+
 function patternsOfPrefix(prefix: string): KeyPattern[] {
   return KEY_PATTERNS.filter(
     ({ namespace, marker }) =>
@@ -123,11 +129,20 @@ export function needsKeeping({ use }: KnownKey): boolean {
 }
 
 /** The prefixes of session locks that keeping these sessions would keep too. */
-export function lockPrefixesOf({ software, prefix }: KnownKey): string[] {
+export function lockPrefixesOf(known: KnownKey): string[] {
+  return prefixesWithin(known, 'sessionLock')
+}
+
+/** Likewise for the copies of sessions that are in a database. */
+export function cachedSessionPrefixesOf(known: KnownKey): string[] {
+  return prefixesWithin(known, 'cachedSession')
+}
+
+function prefixesWithin({ software, prefix }: KnownKey, wanted: KeyUse): string[] {
   const own = KEY_PATTERNS.filter((pattern) => pattern.software === software)
   const start = own.find(({ marker }) => prefix.endsWith(marker))?.marker
   return own
-    .filter(({ use, marker }) => use === 'sessionLock' && start && marker.startsWith(start))
+    .filter(({ use, marker }) => use === wanted && start && marker.startsWith(start))
     .map(({ marker }) => prefix + marker.slice(start?.length))
 }
 

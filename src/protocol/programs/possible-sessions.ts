@@ -7,20 +7,14 @@
  */
 import { needsKeeping, recognizeKey } from './known-keys.ts'
 
-/**
- * Web servers' caches of TLS sessions, ticket keys and password hashes. Their names say "session", but
- * nobody is logged out without them, and on a disk they would let old connections be decrypted.
- *
- * Sources: the names that mod_ssl, mod_tls, mod_gnutls and mod_authn_socache give to Apache's
- * mod_socache_memcache, and the default prefixes of H2O and nghttpx.
- */
-const SECRET_CACHE =
+/** The keys of secret-caches.ts, ticket keys and OCSP responses. Nobody is logged out without them. */
+const WEB_SERVER_CACHE =
   /^(mod_(ssl|tls)-s|mod_gnutls:|gnutls_session:|authn-socache:|h2o:ssl-session-|nghttpx:tls-)/
 
 /** Parts of the keys of well-known caches. Keystone's bare digests cannot be told from sessions. */
 const KNOWN_CACHE = new RegExp(
   [
-    SECRET_CACHE,
+    WEB_SERVER_CACHE,
     // Django: utils/cache.py, core/cache/utils.py and sessions/backends/cached_db.py.
     /views\.decorators\.cache\.|template\.cache\.|django\.contrib\.sessions\.cached_db/,
     // Rails: `combined_fragment_cache_key`.
@@ -73,10 +67,6 @@ const UUID_AT_END = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 export function isKnownCache(key: string): boolean {
   return KNOWN_CACHE.test(key) || CACHE_NAME.test(namesAroundId(key)[0])
-}
-
-export function isSecretCache(key: string): boolean {
-  return SECRET_CACHE.test(key)
 }
 
 export function isLock(key: string): boolean {

@@ -3,6 +3,7 @@
  * (docs/internals/design/outages.md). Log entries are replayed by them. Pure.
  */
 import { EVICTION_SETTINGS, hasDeclaredCache } from '../../protocol/cluster/eviction-settings.ts'
+import { persistsSessions } from '../../protocol/cluster/settings.ts'
 import { isBoolean, type Shaped, shaped } from '../../protocol/cluster/shape.ts'
 import { SINCE } from '../../protocol/cluster/versions.ts'
 import type { ServerCause } from '../../protocol/commands/empty-lines.ts'
@@ -41,15 +42,10 @@ export function emptiesCache(config: Config): boolean {
   return hasDisposableCache(config) && configProtocol(config) >= SINCE.outages
 }
 
-/** A cluster that has grown from `--persist-sessions` has possible sessions among its evictable items. */
-export function sparesSessions({ startOptions }: Config): boolean {
-  return startOptions?.persistsSessions === true
-}
-
 /** @returns null unless the store `emptiesCache`. */
 export function cacheScopeOf(config: Config): CacheScope | null {
   const { eviction: lists } = config
-  return lists && emptiesCache(config) ? { lists, sparesSessions: sparesSessions(config) } : null
+  return lists && emptiesCache(config) ? { lists, sparesSessions: persistsSessions(config) } : null
 }
 
 export function keysInScope({ lists, sparesSessions }: CacheScope): (key: string) => boolean {

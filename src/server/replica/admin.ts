@@ -5,6 +5,7 @@
 import type { Clock } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { type BackupResult, withResult } from '../../protocol/cluster/backup-record.ts'
+import { withChosenLists } from '../../protocol/cluster/chosen-lists.ts'
 import {
   areSameLists,
   describeLists,
@@ -23,6 +24,7 @@ import {
   withSetting,
   wordOf,
 } from '../../protocol/cluster/settings.ts'
+import { declinesCacheMode } from '../../protocol/cluster/start-options.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import { isExpired } from '../keystore/expiry.ts'
@@ -161,9 +163,12 @@ export class Admin {
       isStandalone,
       isUnconfirmed,
       isSharded: Boolean(config.shard),
+      hasVolatileCache: this.listChange !== null,
     }
     const why = isCurrent ? null : setting.whyRefused?.(word, situation)
     if (why && this.#options.raft.role === 'leader') return { isDone: false, isRefused: true, why }
+    const tooOld = isCurrent || !setting.since ? null : this.#whyUnsupported(setting.since)
+    if (tooOld) return tooOld
     return this.#changeConfigTo({
       isCurrent,
       value,
@@ -177,13 +182,29 @@ export class Admin {
    * @returns once the change is committed: the version of the settings, as `why`.
    */
   changeEviction(lists: Partial<EvictionLists>): Changed {
-    const { raft, clocks } = this.#options
-    const { config } = raft
+    const { clocks } = this.#options
+    return this.#changeLists((config) =>
+      withChosenLists(config, lists, clocks.unixMs, !declinesCacheMode(config)),
+    )
+  }
+
+  /** Like `changeEviction`, for the lists that known-sessions.ts has chosen. They change no mode. */
+  keepKnownSessions(lists: EvictionLists): Changed {
+    const { clocks } = this.#options
+    return this.#changeLists((config) => ({
+      ...config,
+      eviction: withLists(config.eviction ?? NO_EVICTION, lists, clocks.unixMs),
+    }))
+  }
+
+  #changeLists(change: (config: Config) => Config): Changed {
+    const { config } = this.#options.raft
     if (config.shard?.index) {
       return { isDone: false, isRefused: true, why: 'only shard 0 changes the eviction settings' }
     }
     const current = config.eviction ?? NO_EVICTION
-    const eviction = withLists(current, lists, clocks.unixMs)
+    const next = change(config)
+    const { eviction = NO_EVICTION } = next
     const isCurrent = areSameLists(eviction, current)
     const since = protocolForLists(eviction)
     const tooOld = isCurrent ? null : this.#whyUnsupported(since)
@@ -201,15 +222,16 @@ export class Admin {
       return { isDone: false, why: 'another change of the eviction settings is in progress' }
     }
     if (!isCurrent && this.#options.files.loss === null) {
-      const unprepared = this.listChange?.prepare(eviction, () => this.changeEviction(lists))
+      const unprepared = this.listChange?.prepare(eviction, () => this.#changeLists(change))
       if (unprepared) return unprepared
       if (this.#isFlushNear) return { isDone: false, why: 'a delayed flush is about to begin' }
     }
+    const mode = next.cacheMode === config.cacheMode ? '' : ', and cache mode to on'
     return this.#changeConfigTo({
       isCurrent,
       value: String(current.version),
-      next: { ...config, eviction },
-      logMessage: `eviction set to ${describeLists(eviction)}`,
+      next,
+      logMessage: `eviction set to ${describeLists(eviction)}${mode}`,
     })
   }
 

@@ -15,6 +15,7 @@ import { asError, type Clock, type Timer, type Timers } from '../../io/io.ts'
 import type { EmptyingWatch } from '../cache/emptying-watch.ts'
 import type { EvictionUpkeep } from '../cache/eviction/upkeep.ts'
 import type { Fills } from '../cache/fills.ts'
+import type { SessionKeeper } from '../cache/session-keeper.ts'
 import type { StaleCache } from '../cache/stale-cache.ts'
 import type { AppliedState } from '../keystore/applied-state.ts'
 import type { LogEntry } from '../log/record.ts'
@@ -71,6 +72,7 @@ export interface ReplicaLoopOptions {
   readonly staleCache: StaleCache
   readonly evictionUpkeep: EvictionUpkeep
   readonly emptyingWatch: EmptyingWatch
+  readonly sessionKeeper: SessionKeeper
   readonly maintenance: Maintenance
   readonly roleChanges: RoleChanges
   readonly admin: Admin
@@ -245,6 +247,7 @@ export class ReplicaLoop {
     openRequests.expire(tickMs)
     maintenance.runDue(tickMs, localLog.writtenIndex)
     this.#options.admin.completeRemovals()
+    this.#options.sessionKeeper.runDue(tickMs)
     staleCache.update(proposer.evictAll)
     attached.volatileCache?.refreshTime()
   }

@@ -2,12 +2,13 @@
 import type { Io } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import type { BootstrapParams } from '../../protocol/cluster/balancer.ts'
+import { epochOf } from '../../protocol/cluster/cluster-id.ts'
 import { protocolForLists } from '../../protocol/cluster/eviction-settings.ts'
 import { settingsOf } from '../../protocol/cluster/settings.ts'
 import { bootstrapState } from '../../protocol/cluster/shard-map.ts'
 import { bootstrapSettings, type StartOptions } from '../../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../../protocol/cluster/status.ts'
-import { PROTOCOL } from '../../protocol/cluster/versions.ts'
+import { PROTOCOL, SINCE } from '../../protocol/cluster/versions.ts'
 import { DEFAULT_LIMITS, type Limits, type SlownessRules } from '../limits/capacity-rules.ts'
 import { DiskWatch } from '../limits/disk-watch.ts'
 import { type ClockReading, readClock } from '../log/clock-file.ts'
@@ -117,6 +118,8 @@ export interface Recovered extends Restored {
   readonly disk: DiskWatch
   /** See stale-mark.ts. */
   readonly isMarkedStale: boolean
+  /** Whether this is the first start after `raftcached restore`. */
+  readonly isRestored: boolean
 }
 
 /** Durably creates an empty log, deleting files left by an interrupted join or a former shard. */
@@ -209,7 +212,12 @@ export async function recoverReplica(
   const clock = await readClock(io.disk, directory)
   const isStale = (await isMarkedStale(io.disk, directory, DISK_MARK)) === true
   const files = { voteFile, clock, disk, isMarkedStale: isStale }
-  return { ...restored, raftLog: begun.raftLog, hardState: begun.hardState, ...files }
+  // A restore leaves a snapshot, one entry and no vote. So does a recovery, but that begins an epoch.
+  const { base, lastIndex } = restored.raftLog
+  const isUnused =
+    Boolean(base?.index) && lastIndex === (base?.index ?? 0) + 1 && hardState.vote === ''
+  const isRestored = isUnused && epochOf(options.clusterId) === 0
+  return { ...restored, raftLog: begun.raftLog, hardState: begun.hardState, ...files, isRestored }
 }
 
 export function directoryOf({ directory, group, clusterId }: ReplicaOptions): string {
@@ -232,7 +240,10 @@ export async function writeFirstEntry(
     floor: isSingle ? 1 : 2,
     ...(isForming && { isForming }),
     ...(state && { shard: state }),
-    protocol: protocolForLists(given.eviction ?? {}),
+    protocol: Math.max(
+      protocolForLists(given.eviction ?? {}),
+      given.persistSessions ? SINCE.persistSessions : 0,
+    ),
     ...(state?.index ? settingsOf(given) : given),
   }
   const id = { term: 1, index: 1 }

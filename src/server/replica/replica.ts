@@ -61,6 +61,8 @@ export class Replica {
   readonly policy: ReadPolicy
   /** See `Restored`. */
   readonly hasShed: boolean
+  /** See `Recovered`. */
+  readonly isRestored: boolean
   readonly clocks: GroupClocks
   readonly batching: Batching
   readonly metrics: RequestMetrics
@@ -88,6 +90,7 @@ export class Replica {
     const driver = wireLoop(this.#stages)
 
     this.hasShed = recovered.hasShed === true
+    this.isRestored = recovered.isRestored
     this.raft = core.raft
     this.clocks = core.clocks
     this.batching = core.batching

@@ -56,6 +56,7 @@ import type { EntryId, Pace } from '../raft/types.ts'
 import type { UnappliedKeys } from '../requests/unapplied.ts'
 import type { DiskAdmission } from './disk-admission.ts'
 import type { Proposals } from './proposals.ts'
+import { mayHaveSecret, withoutSecret } from './secret-writes.ts'
 
 /** The write has to wait, and is sent again. */
 const BUSY: Refusal = { refused: 'busy' }
@@ -156,6 +157,7 @@ export class Proposer {
   proposeSets(commands: Buffer, count: number, areFills: boolean): EntryId | null {
     const { raft, clocks, files } = this.#options
     if (clocks.areApart && hasAbsoluteTime(commands)) return null
+    if (mayHaveSecret(this.#options.state.machine, commands)) return null
     if (
       this.#isThrottled(commands.length / count) ||
       this.#diskAdmission.isRestricted ||
@@ -255,7 +257,8 @@ export class Proposer {
       // The sender must learn this from the log: it may also have sent the write to another leader.
       if (hasMoved) return MOVED
     }
-    const timed = this.#options.clocks.byLogTime(command)
+    const { clocks, state } = this.#options
+    const timed = clocks.byLogTime(withoutSecret(state.machine, command))
     // During a leadership transfer, do not refuse for lack of space: the next leader may have some.
     return this.#raft.isTransferringLeadership
       ? timed

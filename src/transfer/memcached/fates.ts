@@ -15,37 +15,31 @@ export type Fate = 'keep' | 'copy' | 'cache'
 /** What the operator says about a group of possible sessions. */
 export type GroupVerdict = 'sessions' | 'cache' | 'both' | 'unsure'
 
-/** The verdict on the groups that have none. `byEvidence` is `cache` once some sessions are known. */
-export type Presumption = 'byEvidence' | 'unsure' | 'cache'
-
 export interface JudgedRow extends SurveyedPrefix {
   readonly fate: Fate
-  /** Given or presumed. Absent if the patterns or the lists decide on these keys. */
+  /** Given or presumed. Absent if the lists decide on these keys. */
   readonly verdict?: GroupVerdict | undefined
 }
 
+/**
+ * The guess of a running server knows no verdicts, so it saves all possible sessions or none.
+ * @param isGuessWanted Whether the operator has asked for that guess, apart from any verdict.
+ */
 export function judge(
   surveyed: readonly SurveyedPrefix[],
   lists: EvictionLists,
   verdicts: ReadonlyMap<SurveyedPrefix, GroupVerdict>,
-  presumption: Presumption,
-  knowsSessions: boolean,
+  isGuessWanted: boolean,
 ): JudgedRow[] {
-  const presumedFor = ({ isNamedSessions, partlyOf }: SurveyedPrefix): GroupVerdict => {
-    if (presumption !== 'byEvidence') return presumption
-    return knowsSessions && !isNamedSessions && !partlyOf ? 'cache' : 'unsure'
-  }
-  const rows = surveyed.map((row) => {
+  const guesses =
+    isGuessWanted ||
+    [...verdicts].some(([row, verdict]) => verdict !== 'cache' && fateOf(row, lists) === 'copy')
+  return surveyed.map((row) => {
     const fate = fateOf(row, lists)
-    const isOpen = fate === 'copy' && !row.known
-    return { ...row, fate, verdict: verdicts.get(row) ?? (isOpen ? presumedFor(row) : undefined) }
-  })
-  // The guess of a running server knows no verdicts, so it saves all possible sessions or none.
-  const needsGuess = rows.some(({ fate, verdict }) => fate === 'copy' && verdict !== 'cache')
-  if (needsGuess && presumption !== 'cache') return rows
-  return rows.map((row, at) => {
-    if (row.fate !== 'copy' || row.verdict !== 'cache') return row
-    return { ...row, fate: 'cache', mayBeSessions: !verdicts.has(surveyed[at] as SurveyedPrefix) }
+    const verdict = verdicts.get(row)
+    if (fate !== 'copy') return { ...row, fate, verdict }
+    if (guesses) return { ...row, fate, verdict: verdict ?? (isGuessWanted ? 'unsure' : 'cache') }
+    return { ...row, fate: 'cache', verdict: 'cache', mayBeSessions: row.mayBeSessions && !verdict }
   })
 }
 

@@ -12,7 +12,6 @@ import { type LogoutIndex, logoutIndexOf } from '../../protocol/programs/logout-
 import {
   isKnownCache,
   isLock,
-  isSecretCache,
   mustSurvive,
   TOKEN_LENGTH_MIN,
 } from '../../protocol/programs/possible-sessions.ts'
@@ -166,7 +165,6 @@ export class KeyGroups {
   readonly totals = { items: 0, bytes: 0, itemsWithoutExpiry: 0 }
   readonly logoutIndexes = new Map<string, LogoutIndex>()
   readonly forms: readonly FormGroup[]
-  hasSecrets = false
   readonly #random: Io['random']
   readonly #rowsOfKnown = new Map<string, SurveyedPrefix>()
   /** Each kind has a sample of its own, or many pages would hide a few sessions. */
@@ -195,7 +193,6 @@ export class KeyGroups {
   add(item: DumpedItem, source: number): void {
     const { key } = item
     count(this.totals, item)
-    this.hasSecrets ||= isSecretCache(key)
     const index = logoutIndexOf(key)
     if (index && this.logoutIndexes.size < KNOWN_PREFIXES_MAX)
       this.logoutIndexes.set(index.prefix, index)

@@ -12,8 +12,6 @@ const FIND_SESSIONS =
 
 export interface Circumstances {
   readonly rows: readonly JudgedRow[]
-  readonly isVolatile: boolean
-  readonly persistsSessions: boolean
   readonly hasFoundSessions: boolean
   /** Whether the operator has left the choice of the keys to us. */
   readonly isAutomatic: boolean
@@ -51,27 +49,29 @@ export function warningsFor(circumstances: Circumstances): string[] {
         `there may be sessions among ${keys}, so --persist-sessions saves every key that looks like a session. ${EVICTABLE}. This can save half of a cache, such as its pages without the counter that purges them, and outdated pages then return after a restart`,
     ),
     ...warnOf(
-      ({ fate, verdict }) => fate === 'copy' && verdict === 'cache',
+      ({ fate, known, verdict }) => fate === 'copy' && !known && verdict === 'cache',
       (keys) => `--persist-sessions cannot tell one group from another, so it saves ${keys} too`,
     ),
     ...warnOf(
-      ({ fate, known }) => fate === 'copy' && known,
+      ({ fate, known, verdict }) => fate !== 'keep' && known && verdict,
       (keys) =>
         isAutomatic
-          ? `not all prefixes fit into --keep, which leaves out ${keys}. ${EVICTABLE}. To keep them, use fewer or shorter prefixes; add one with a comma or a leading dash later, by raftcached config keep --add`
-          : `the chosen prefixes leave out ${keys}, which we take for sessions or other lasting data. ${EVICTABLE}. To keep them, add them to --keep or --keep-id`,
+          ? `not all prefixes fit into --keep, so ${keys} stay cache. To keep them, use fewer or shorter prefixes; add one with a comma or a leading dash later, by raftcached config keep --add`
+          : `the chosen prefixes leave out ${keys}, which we take for sessions or other lasting data, so they stay cache. To keep them, add them to --keep or --keep-id`,
     ),
     ...warnOf(
-      ({ fate, known }) => fate === 'cache' && known?.use === 'session',
+      ({ fate, known, verdict }) => fate === 'cache' && known?.use === 'session' && !verdict,
       (keys) => `the sessions in ${keys} would be lost, because --evict or --except names them`,
     ),
     ...warnOf(
       ({ fate, partlyOf }) => fate === 'cache' && partlyOf,
-      (keys) => `there are sessions among ${keys}, but they are treated as cache`,
+      (keys) =>
+        `there are sessions among ${keys}, but they are treated as cache: ${GIVE_A_PREFIX}, or add --possible-sessions to raftcached takeover`,
     ),
     ...warnOf(
-      ({ fate, verdict, mayBeSessions, hasShortIds, partlyOf }) =>
+      ({ fate, known, verdict, mayBeSessions, hasShortIds, partlyOf }) =>
         hasFoundSessions &&
+        !known &&
         fate === 'cache' &&
         (hasShortIds || (verdict === 'cache' && mayBeSessions && !partlyOf)),
       (keys) =>
@@ -82,7 +82,7 @@ export function warningsFor(circumstances: Circumstances): string[] {
       (keys) =>
         `the locks in ${keys} are neither copied nor kept, so that a restart or a flush frees the lock of a dead worker, as in memcached`,
     ),
-    ...(hasFoundSessions ? [] : [noSessionsWarning(circumstances)]),
+    ...(hasFoundSessions ? [] : [noSessionsWarning(isAutomatic)]),
     ...unkeptIndexes.map(
       ({ software, prefix }) =>
         `the sessions of ${software} are kept without their logout index, so a logout can leave the user logged in: name ${textOf(prefix)} in --keep, and not in --except`,
@@ -90,10 +90,7 @@ export function warningsFor(circumstances: Circumstances): string[] {
   ]
 }
 
-function noSessionsWarning({ isVolatile, persistsSessions, isAutomatic }: Circumstances): string {
+function noSessionsWarning(isAutomatic: boolean): string {
   const unless = isAutomatic ? '' : ', unless your entries cover them'
-  const finding = 'no key looks like a session of a known program, so your sessions may be lost now'
-  return isVolatile || persistsSessions
-    ? `${finding} and at each restart${unless}. ${FIND_SESSIONS}`
-    : `${finding} and at each flush${unless}. The whole cache goes to disk, and can be outdated after a restart, because deletes fail while the server is down. ${FIND_SESSIONS}`
+  return `no key looks like a session of a known program, so your sessions may be lost now and at each restart${unless}. ${FIND_SESSIONS}`
 }

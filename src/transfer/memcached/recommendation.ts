@@ -5,16 +5,14 @@
  * 2. Otherwise, recognized sessions are kept, by their prefix or their form, with cache mode and
  *    `when-full evict`. So are the groups that the operator calls sessions, but nothing on a guess.
  *    Kept sessions bring their companion keys along, but not their locks.
- * 3. Once some sessions are known, the other keys are cache, and the cache is volatile. That is the only
- *    mode that is never worse than memcached: it can miss sessions, but saves no half of a cache.
- * 4. Possible sessions persist only if none are known, if their name says "session", or on request.
- * 5. With nothing to keep and no possible sessions, the whole cache goes to disk, unless it holds secrets.
+ * 3. The other keys are cache, and the cache is volatile. That is the only mode that is never worse than
+ *    memcached: it can miss sessions, but saves no half of a cache.
+ * 4. Possible sessions persist only if the operator asks for that, by an option or by an answer.
  */
 import {
   ALL_KEYS,
   coversPrefix,
   type EvictionLists,
-  keptEntriesOf,
   LIST_NAMES,
   LISTS,
   type ListName,
@@ -26,6 +24,7 @@ import {
 } from '../../protocol/cluster/eviction-settings.ts'
 import { escapeKey } from '../../protocol/escaped-key.ts'
 import {
+  type KnownKey,
   lockPrefixesOf,
   lockSuffixesOf,
   needsKeeping,
@@ -33,14 +32,7 @@ import {
 } from '../../protocol/programs/known-keys.ts'
 import { type LogoutIndex, logoutIndexesOf } from '../../protocol/programs/logout-indexes.ts'
 import { withCompanions } from '../../protocol/programs/session-values.ts'
-import {
-  fateOf,
-  type GroupVerdict,
-  isKept,
-  type JudgedRow,
-  judge,
-  type Presumption,
-} from './fates.ts'
+import { fateOf, type GroupVerdict, isKept, type JudgedRow, judge } from './fates.ts'
 import type { SurveyedPrefix } from './key-groups.ts'
 import { warningsFor } from './recommendation-warnings.ts'
 import type { MemcachedSurvey } from './survey.ts'
@@ -53,7 +45,8 @@ const UNFIT_FOR_FLAG = /^-|[,\s]/
 export type ProvenEntry = Pick<SurveyedPrefix, 'prefix' | 'form'>
 
 export interface Decisions {
-  readonly presumption?: Presumption
+  /** Whether an option asks for `--persist-sessions`. */
+  readonly isGuessWanted?: boolean
   /** For rows of the survey. */
   readonly verdicts?: ReadonlyMap<SurveyedPrefix, GroupVerdict>
   readonly proven?: readonly ProvenEntry[]
@@ -66,8 +59,6 @@ export interface Recommendation {
   readonly lists: EvictionLists
   readonly isVolatile: boolean
   readonly persistsSessions: boolean
-  /** False if the operator has said that the remaining possible sessions are cache. */
-  readonly acceptsPossible: boolean
   /** In the order of the survey's. */
   readonly rows: readonly JudgedRow[]
   /** Whether any key is known to be a session, or looks like a session and is kept. */
@@ -85,7 +76,7 @@ export function recommend(
   survey: MemcachedSurvey,
   chosen: ChosenLists = {},
   {
-    presumption = 'byEvidence',
+    isGuessWanted = false,
     verdicts = new Map(),
     proven = [],
     isCookieFound = false,
@@ -102,22 +93,16 @@ export function recommend(
     row.known
       ? row.known.use === 'session'
       : declared.includes(row) || fateOf(row, provenLists) === 'keep'
-  const knowsSessions = survey.prefixes.some(isSessions) || namesSessions(survey, chosen)
-  const rows = judge(survey.prefixes, lists, verdicts, presumption, knowsSessions)
+  const rows = judge(survey.prefixes, lists, verdicts, isGuessWanted)
 
-  const copiesAny = rows.some(({ fate }) => fate === 'copy')
-  const acceptsPossible = presumption !== 'cache' && (copiesAny || verdicts.size === 0)
-  const keepsAny = keptEntriesOf(lists).length > 0 || !coversPrefix(lists.evict, '')
-  const fitsVolatile = keepsAny || !acceptsPossible
   const isEvicting = lists.evict.length > 0
-  const persistsSessions = copiesAny || (isEvicting && !fitsVolatile && survey.hasSecrets)
+  const persistsSessions = isEvicting && (isGuessWanted || rows.some(({ fate }) => fate === 'copy'))
   const indexes = neededIndexes(lists, survey)
   const kept = rows.filter(({ fate }) => fate === 'keep')
   const recommendation = {
     lists,
-    isVolatile: isEvicting && fitsVolatile && !persistsSessions,
+    isVolatile: isEvicting && !persistsSessions,
     persistsSessions,
-    acceptsPossible,
     rows,
     hasFoundSessions:
       survey.prefixes.some((row) => isSessions(row) || row.partlyOf) ||
@@ -134,29 +119,16 @@ export function recommend(
   return { ...recommendation, warnings }
 }
 
-/** An entry that matches no key may be mistyped, unless it is the well-known prefix of sessions. */
-function namesSessions(
-  { prefixes }: MemcachedSurvey,
-  { keep = [], keepId = [] }: ChosenLists,
-): boolean {
-  const named = { evict: [ALL_KEYS], keep, keepId }
-  return (
-    prefixes.some((row) => !row.known && fateOf(row, named) === 'keep') ||
-    prefixesOf(keep).some((prefix) => recognizePrefix(prefix)?.use === 'session')
-  )
-}
-
 /**
  * The arguments of `raftcached serve` for a recommendation without chosen lists, as latin1 strings.
  */
-export function modeFlagsOf({ lists, isVolatile, persistsSessions }: Recommendation): string[] {
+export function modeFlagsOf({ lists, persistsSessions }: Recommendation): string[] {
   if (lists.evict.length === 0) return ['-M']
   const given = LIST_NAMES.filter((name) => name !== 'evict' && lists[name]?.length)
   return [
     ...given.flatMap((name) => [`--${LISTS[name].word}`, ...prefixesOf(lists[name] ?? [])]),
     '--cache-mode',
-    ...(isVolatile ? ['--volatile-cache'] : []),
-    ...(persistsSessions ? ['--persist-sessions'] : []),
+    persistsSessions ? '--persist-sessions' : '--volatile-cache',
     '--when-full',
     'evict',
   ]
@@ -164,29 +136,35 @@ export function modeFlagsOf({ lists, isVolatile, persistsSessions }: Recommendat
 
 function listsFor({ prefixes }: MemcachedSurvey, chosen: ChosenLists): EvictionLists {
   const { evict = [ALL_KEYS] } = chosen
-  if (chosen.evict)
+  if (!evict.includes(ALL_KEYS))
     return { ...chosen, evict, keep: chosen.keep ?? [], except: chosen.except ?? [] }
   const isSession = ({ known }: SurveyedPrefix): number => Number(known?.use === 'session')
   const wanted = prefixes
     .filter(({ known }) => known && needsKeeping(known))
     .sort((a, b) => isSession(b) - isSession(a) || b.items - a.items)
   let [keep, except]: [PrefixList, PrefixList] = [[], []]
+  // The server would keep the well-known sessions anyway, as soon as it saw new ones.
+  const isAdded = ({ use, prefix }: KnownKey): boolean =>
+    !chosen.keep ||
+    (chosen.keep.length > 0 && use === 'session' && !coversPrefix(chosen.except ?? [], prefix))
   for (const { known } of wanted) {
-    if (!known || known.form || UNFIT_FOR_FLAG.test(known.prefix)) continue
+    if (!known || known.form || UNFIT_FOR_FLAG.test(known.prefix) || !isAdded(known)) continue
     const together = [known, ...logoutIndexesOf([known.prefix])]
+    const missing = together.filter(({ prefix }) => !coversPrefix(chosen.keep ?? [], prefix))
     const moreKept = unionOf(
       keep,
-      together.map(({ prefix }) => escapeKey(prefix)),
+      missing.map(({ prefix }) => escapeKey(prefix)),
     )
     // A session's lock exists only during a request, so the listing may have none.
     const moreExcepted = unionOf(except, lockPrefixesOf(known).map(escapeKey))
-    if (whyNoPrefixList(moreKept) !== null || whyNoPrefixList(moreExcepted) !== null) continue
+    if (whyNoPrefixList(unionOf(chosen.keep ?? [], moreKept)) ?? whyNoPrefixList(moreExcepted))
+      continue
     keep = moreKept
     except = moreExcepted
   }
   const lists = {
     evict,
-    keep: chosen.keep ?? keep.toSorted(),
+    keep: unionOf(chosen.keep ?? [], keep.toSorted()),
     except: chosen.except ?? except.toSorted(),
   }
   const forms = wanted.flatMap((row) => (row.form && fateOf(row, lists) === 'copy' ? row.form : []))

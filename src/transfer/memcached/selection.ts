@@ -9,6 +9,8 @@ import {
   prefixesOf,
 } from '../../protocol/cluster/eviction-settings.ts'
 import type { StatLines } from '../../protocol/memcached/stat-lines.ts'
+import type { KeyForm } from '../../protocol/programs/key-forms.ts'
+import { recognizeKey } from '../../protocol/programs/known-keys.ts'
 import { logoutIndexesOf } from '../../protocol/programs/logout-indexes.ts'
 import {
   isKnownCache,
@@ -48,17 +50,20 @@ function withLogoutIndexes(selection: Selection): Selection {
   return { ...selection, hasOthers: true, includes }
 }
 
+/** Whether a store has been asked to guess at sessions. @param settings Its reply to `stats settings`. */
+export function persistsSessionsIn(settings: StatLines): boolean {
+  return settings.get('possible_sessions') === 'on' || settings.has('persist_sessions')
+}
+
 /**
- * The keys that a store keeps. In cache mode, also the evictable keys that may be sessions, unless a
- * volatile cache would lose them at its next restart.
- * @param settings Its reply to `stats settings`.
+ * The keys that a store keeps. In cache mode, also those of `selectSurviving`, unless a volatile cache
+ * would lose them at its next restart.
  */
 export function selectByDefault(settings: StatLines): Selection {
   const isCacheMode = settings.get('cache_mode') === 'on' && !settings.has('volatile_cache')
-  const lists = listsIn(settings)
   return isCacheMode || settings.has('persist_sessions')
-    ? selectSurviving(lists)
-    : withLogoutIndexes(selectKept(lists))
+    ? selectSurviving(settings)
+    : withLogoutIndexes(selectKept(listsIn(settings)))
 }
 
 export function selectKept(lists: EvictionLists): Selection {
@@ -70,11 +75,20 @@ export function selectKept(lists: EvictionLists): Selection {
   }
 }
 
-/** The kept keys, and those that may be sessions unless a list names them as cache. */
-export function selectSurviving(lists: EvictionLists): Selection {
+/**
+ * The kept keys and the recognized ones, unless a list names those as cache. Possible sessions need a store
+ * that persists them: cached pages look the same, and must not outlive the keys that have purged them.
+ * @param forms Those of further sessions, which their values have revealed.
+ */
+export function selectSurviving(settings: StatLines, forms: readonly KeyForm[] = []): Selection {
+  const lists = listsIn(settings)
   const kept = selectKept(lists)
   const isPossibleSession = possibleSessionsUnder(lists)
-  const includes = (key: string): boolean => kept.includes(key) || isPossibleSession(key)
+  const guesses = persistsSessionsIn(settings)
+  const isRecognized = (key: string): boolean =>
+    recognizeKey(key) !== null || forms.some((form) => form.matches(key))
+  const includes = (key: string): boolean =>
+    kept.includes(key) || ((guesses || isRecognized(key)) && isPossibleSession(key))
   return {
     prefixes: kept.prefixes,
     hasOthers: true,
@@ -86,12 +100,18 @@ export function selectSurviving(lists: EvictionLists): Selection {
 /**
  * What a joining machine brings along. A page could be older than the cluster's last invalidation, so
  * recognized cache stays behind, even if nothing is evictable, unless `keep` names it.
- * @param own The lists of its own server, if it has one.
+ * @param own The settings of its own server, if it has one.
  */
-export function selectForJoin(cluster: EvictionLists, own: EvictionLists | null): Selection {
+export function selectForJoin(
+  cluster: StatLines,
+  own: StatLines | null,
+  forms: readonly KeyForm[],
+): Selection {
   const all = own ? [cluster, own] : [cluster]
-  const selections = all.map(selectSurviving)
-  const named = all.map(({ keep, keepId }) => new EvictionRule({ evict: [ALL_KEYS], keep, keepId }))
+  const selections = all.map((settings) => selectSurviving(settings, forms))
+  const named = all
+    .map(listsIn)
+    .map(({ keep, keepId }) => new EvictionRule({ evict: [ALL_KEYS], keep, keepId }))
   const includes = (key: string): boolean =>
     selections.some((selection) => selection.includes(key)) &&
     (mustSurvive(key) || !isKnownCache(key) || named.some((rule) => !rule.allowsKey(key)))

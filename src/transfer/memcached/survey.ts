@@ -35,8 +35,6 @@ export interface MemcachedSurvey {
   readonly prefixes: readonly SurveyedPrefix[]
   /** Those of the listed sessions, whether or not they have keys. */
   readonly logoutIndexes: readonly LogoutIndex[]
-  /** Whether a web server caches TLS sessions or passwords here. */
-  readonly hasSecrets: boolean
   readonly limitBytes: number
   /** How long a listing of all keys took. */
   readonly listingMs?: number
@@ -89,7 +87,6 @@ export async function survey(
     bytes: groups.totals.bytes,
     prefixes: rows.sort((a, b) => b.bytes - a.bytes),
     logoutIndexes: [...groups.logoutIndexes.values()],
-    hasSecrets: groups.hasSecrets,
     limitBytes: settings.reduce((sum, each) => sum + Number(each.get('maxbytes')), 0),
     listingMs,
     evictionCount: settings[0]?.get('evictions') === 'off' ? null : evictionCount,

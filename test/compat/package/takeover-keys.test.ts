@@ -25,10 +25,13 @@ function defineTests() {
     return (await machine.ask(`get ${SESSION} ${QUERY}`)).match(/(?<=VALUE )\S+/g) ?? []
   }
 
-  test('--yes copies possible sessions, and names the flag that does not', SLOW, async () => {
+  test.each([
+    ['--yes', []],
+    ['--yes --possible-sessions', [QUERY]],
+  ])('after %s, %j survive a restart', SLOW, async (flags, survivors) => {
     const machine = await bootSite()
-    expect(await machine.run('raftcached takeover --yes 2>&1')).toContain('--no-possible-sessions')
-    expect(await survivorsOf(machine)).toEqual([QUERY])
+    await machine.run(`raftcached takeover ${flags}`)
+    expect(await survivorsOf(machine)).toEqual(survivors)
   })
 
   test(

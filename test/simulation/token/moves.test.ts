@@ -78,6 +78,7 @@ test('a member that takes a new ID keeps the address that its token lists', asyn
   const { machines, pass } = await grown(2)
   const [first, moved] = machines
   moved.peerPort = 7_000
+  moved.joinsAsCopy = true
   const { id, sip, sport } = moved.address
   const token = {
     cluster: first.group ?? '',

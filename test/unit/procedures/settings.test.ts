@@ -6,7 +6,6 @@ import {
   changedVariables,
   chosenLists,
   describeModes,
-  rejectsVolatileCache,
   resolveOptions,
   settingsFor,
 } from '../../../src/procedures/settings.ts'
@@ -23,6 +22,7 @@ async function environmentFor(keys: string[], before = '', typed = {}, config = 
   const recommendation = recommend(
     await surveyOf(keys),
     chosenLists(typed, resolveOptions(sources)),
+    { isGuessWanted: resolveOptions(sources).persistSessions === true },
   )
   return withVariables(
     before,
@@ -57,13 +57,6 @@ test('the variable of -M counts like the flag', async () => {
   expect(await environmentFor([PHP + ID], before)).toBe(before)
 })
 
-test("a volatile cache in the unit's command line is refused if it would lose sessions", async () => {
-  const recommendation = recommend(await surveyOf([ID]), {})
-  expect(() => settingsFor(sourcesOf('', {}, ['--volatile-cache']), recommendation)).toThrow(
-    'ExecStart=',
-  )
-})
-
 test("the unit's own variables and command line are read as systemd prints them", () => {
   const variables = parseUnitState(
     'Environment="RAFTCACHED_KEEP=a: \\"b=" "MORE=-c 7" SIZE=9',
@@ -88,18 +81,17 @@ test('well-known sessions are kept, and their locks are not', async () => {
 })
 
 test.each([
-  { keys: [ID], before: '', survivors: 'keys that look like sessions' },
+  { keys: [ID], before: '', survivors: 'only kept keys' },
   { keys: [PHP + ID, ID], before: MODES, survivors: 'only kept keys' },
-  { keys: [PHP + ID, `sess_${ID}`], before: MODES, survivors: 'keys that look like sessions' },
+  { keys: [PHP + ID, `sess_${ID}`], before: MODES, survivors: 'only kept keys' },
   {
     keys: [PHP + ID],
     before: 'RAFTCACHED_PERSIST_SESSIONS=1',
     survivors: 'keys that look like sessions',
   },
   { keys: [PHP + ID], before: 'RAFTCACHED_PERSIST_SESSIONS=0', survivors: 'only kept keys' },
-  { keys: [ID], before: 'RAFTCACHED_PERSIST_SESSIONS=0', survivors: 'all keys' },
   { keys: [ID], before: 'RAFTCACHED_VOLATILE_CACHE=0', survivors: 'all keys' },
-  { keys: ['page:1'], before: '', survivors: 'all keys' },
+  { keys: ['page:1'], before: '', survivors: 'only kept keys' },
 ])('with $keys and $before, $survivors survive a restart', async ({ keys, before, survivors }) => {
   const after = await environmentFor(keys, before)
   expect(describeModes(optionsWith(after))[0]).toContain(`${survivors} survive a restart`)
@@ -107,7 +99,7 @@ test.each([
 })
 
 test('possible sessions that the operator has rejected are volatile, also after an earlier takeover', async () => {
-  const recommendation = recommend(await surveyOf([ID]), {}, { presumption: 'cache' })
+  const recommendation = recommend(await surveyOf([ID]))
   expect(recommendation.rows).toMatchObject([{ fate: 'cache' }])
   expect(recommendation.warnings).toEqual([expect.stringContaining('may be lost')])
   expect(settingsFor(sourcesOf('RAFTCACHED_PERSIST_SESSIONS=1'), recommendation)).toMatchObject({
@@ -116,10 +108,13 @@ test('possible sessions that the operator has rejected are volatile, also after 
   })
 })
 
-test('the volatile cache of an earlier takeover ends if other keys are named as sessions', async () => {
-  expect(await environmentFor([PHP + ID, `sess_${ID}`], MODES)).toContain(
-    'RAFTCACHED_VOLATILE_CACHE=\n',
-  )
+test('a wanted guess replaces the volatile cache of an earlier takeover', async () => {
+  const recommendation = recommend(await surveyOf([ID]), {}, { isGuessWanted: true })
+  const sources = sourcesOf(`${MODES}RAFTCACHED_PERSIST_SESSIONS=0`)
+  expect(settingsFor(sources, recommendation)).toMatchObject({
+    volatileCache: '',
+    persistSessions: '1',
+  })
 })
 
 test('existing settings override the survey, and flags override both', async () => {
@@ -146,15 +141,4 @@ test('with -M, no mode is set', async () => {
   const config = { disableEvictions: true }
   expect(await environmentFor([PHP + ID], '', {}, config)).toBe('')
   expect(await environmentFor([], MODES, {}, config)).toBe(MODES.replace(/=.*/g, '='))
-})
-
-test.each([
-  ['', false],
-  [MODES, false],
-  ['RAFTCACHED_PERSIST_SESSIONS=0', false],
-  ['RAFTCACHED_PERSIST_SESSIONS=1', true],
-  ['RAFTCACHED_VOLATILE_CACHE=0', true],
-  ['RAFTCACHED_CACHE_MODE=0', true],
-])('%j rejects the volatile cache: %s', (environment, expected) => {
-  expect(rejectsVolatileCache(sourcesOf(environment))).toBe(expected)
 })

@@ -33,7 +33,7 @@ async function converse(keys: string[], typed: string[] = [], request = {}) {
     {
       memcached: memcachedWith(keys),
       chosen: {},
-      presumption: 'byEvidence',
+      possibleSessions: undefined,
       limitBytes: 2 ** 20,
       ...request,
     },
@@ -87,21 +87,21 @@ test('without known sessions, the cookie comes first, and makes the other keys c
   expect(screen).not.toContain(sessions[3])
 })
 
-test('without a cookie, the keys persist, and the screen promises nothing', async () => {
+test('without a cookie, the keys are cache, and the screen promises nothing', async () => {
   const { flags, screen, questions } = await converse(digestsUnder('last_commit:', 32, 20))
-  expect(questions.at(-1)).toMatch(/ unsure$/)
-  expect(flags).toContain('--persist-sessions')
+  expect(questions.at(-1)).toMatch(/ cache$/)
+  expect(flags).toBe('--cache-mode --volatile-cache --when-full evict')
   expect(screen).toContain('your sessions may be lost')
 })
 
-test('a group that the operator calls sessions makes cache the default for the next group', async () => {
+test('the likely sessions are asked for first, and only an answer keeps them', async () => {
   const keys = [...digestsUnder('query:', 16, 9), ...digestsUnder('sess:', 16, 2)]
   const { flags, questions } = await converse(keys, ['', 'sessions'])
   expect(questions.slice(1)).toEqual([
-    'What are these 2 keys (sess:{hex:32})? unsure',
+    'What are these 2 keys (sess:{hex:32})? cache',
     'What are these 9 keys (query:{hex:32})? cache',
   ])
-  expect(flags).toContain('--volatile-cache')
+  expect(flags).toContain('--keep-id sess:{hex:32} --cache-mode --volatile-cache')
 })
 
 test('sessions with the form of the cache persist beside known sessions, and need a prefix', async () => {
@@ -115,14 +115,21 @@ test('sessions with the form of the cache persist beside known sessions, and nee
   }
 })
 
-test('a script copies possible sessions, and learns the flag that treats them as cache', async () => {
+test('either flag answers the questions about possible sessions', async () => {
   const keys = [PHP, ...digestsUnder('query:', 16, 3)]
-  const released = await converse(keys, [], { presumption: 'unsure' })
-  expect(released.flags).toContain('--persist-sessions')
-  expect(released.screen).toContain('--no-possible-sessions')
-  const advised = await converse(keys, [], { presumption: 'cache' })
-  expect([advised.flags.includes('--volatile-cache'), advised.questions]).toEqual([true, []])
-  expect(advised.screen).toContain('lost now and at each restart')
+  const wanted = await converse(keys, [], { possibleSessions: true })
+  expect([wanted.flags.includes('--persist-sessions'), wanted.questions]).toEqual([true, []])
+  const declined = await converse(keys, [], { possibleSessions: false })
+  expect([declined.flags.includes('--volatile-cache'), declined.questions]).toEqual([true, []])
+  expect(declined.screen).toContain('lost now and at each restart')
+})
+
+test("recognized sessions that do not fit stop the takeover, but a visitor's URLs do not", async () => {
+  const under = (name: string) => Array.from({ length: 40 }, (_, at) => `${name}${at}:${PHP}`)
+  await expect(converse(under('site'))).rejects.toThrow('--possible-sessions')
+  for (const possibleSessions of [true, false])
+    await converse(under('site'), [], { possibleSessions })
+  expect((await converse(under('page:/search?q='))).flags).toContain('--volatile-cache')
 })
 
 test('the cookies of two programs keep the sessions of both', async () => {
@@ -138,7 +145,8 @@ test("another key with the session's ID is what the operator says", async () => 
     (await converse(keys, ['', answer], { cookie: ids[0] })).flags
   expect(await flagsAfter('cache')).toMatch(/^--keep web_session: --cache-mode --volatile-cache/)
   expect(await flagsAfter('sessions')).toContain('--keep-id perms:{hex:32}')
-  expect(await flagsAfter('')).toMatch(/^--keep web_session: --cache-mode --persist-sessions/)
+  expect(await flagsAfter('unsure')).toMatch(/^--keep web_session: --cache-mode --persist-sessions/)
+  expect(await flagsAfter('')).toBe(await flagsAfter('cache'))
 })
 
 test("a visitor's ID among several cookies keeps nothing by default", async () => {
@@ -147,7 +155,7 @@ test("a visitor's ID among several cookies keeps nothing by default", async () =
   const { flags, screen } = await converse(keys, [], {
     cookie: `app=${encrypted}; visitor=${visitor}`,
   })
-  expect(flags).toBe('--cache-mode --persist-sessions --when-full evict')
+  expect(flags).toBe('--cache-mode --volatile-cache --when-full evict')
   expect(screen).toContain('of the cookie visitor')
 })
 
@@ -166,12 +174,12 @@ test('a kept prefix without IDs does not count as found sessions', async () => {
   expect(screen).toContain('your sessions may be lost')
 })
 
-test("sessions that are named after a user's number persist, and the screen says what else does", async () => {
+test("sessions that are named after a user's number persist on request, and the screen says what else does", async () => {
   const keys = digestsUnder('', 16, 200).flatMap((id, at) => [
     `${at}:session:${id}`,
     `${at}:list.${id}`,
   ])
-  const { flags, screen } = await converse([PHP, ...keys])
+  const { flags, screen } = await converse([PHP, ...keys], ['both'])
   expect(flags).toContain('--persist-sessions')
   expect(screen).toMatch(/saves 200 keys .* too/)
 })
@@ -181,5 +189,8 @@ test("by default, an entry that would keep only the operator's own session is no
   const keys = ids.flatMap((id, at) => [`user:${at}:tok:${id}`, `user:${at}:profile`])
   const { flags, screen } = await converse([PHP, ...keys], [], { cookie: ids[2] })
   expect(screen).toContain('misses 29 similar keys')
-  expect([flags.includes('--keep-id'), flags.includes('--persist-sessions')]).toEqual([false, true])
+  expect([flags.includes('--keep-id'), flags.includes('--persist-sessions')]).toEqual([
+    false,
+    false,
+  ])
 })

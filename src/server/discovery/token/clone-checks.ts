@@ -28,6 +28,7 @@ import { splitFilesIn } from '../../log/split-files.ts'
 import type { Config, ServerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
 import { SupersededError } from '../../setting-error.ts'
+import type { PeerList } from '../peer-list/peer-list.ts'
 import type { Position } from '../relocation/confirmation.ts'
 import {
   type CopyPlace,
@@ -81,6 +82,10 @@ export interface CloneChecksOptions {
   readonly id: ServerId
   readonly self: CopyPlace['self']
   readonly life: string
+  /** The address on which the peer port is open. */
+  readonly peer: Address
+  readonly joinsAsCopy?: boolean | undefined
+  readonly peerList?: PeerList | undefined
   readonly readToken?: (() => Promise<Pick<Token, 'members'>>) | undefined
   readonly electionTimeoutMs: number
   readonly clusterId: () => string | null
@@ -109,6 +114,7 @@ export class CloneChecks {
   #copy: Holdings | null = null
   #startMs = 0
   #isSought = false
+  #isListed = false
   #timer: Timer | null = null
 
   constructor(options: CloneChecksOptions) {
@@ -162,7 +168,9 @@ export class CloneChecks {
   /** What the copy waits for, as a sentence continuing `this server`; null if that is its confirmation. */
   get whyWaiting(): string | null {
     if (this.#copy && isInPlace(this.#copy, this.#copy, this.#place)) return null
-    return 'joins as a new member once it finds a leader that has all of its data'
+    return this.#options.joinsAsCopy
+      ? 'joins as a new member once it finds a leader that has all of its data'
+      : 'waits for a leader that has all of its data'
   }
 
   /** @param confirmation How the operator confirms a move. */
@@ -190,7 +198,16 @@ export class CloneChecks {
         () => {}, // the reader of the keys reports an unusable file
       )
     }
+    if (count % ASKS_PER_READ === 1 && !this.#isListed) this.#lookForOwnName()
     for (const to of this.#addresses.values()) this.#ask(to)
+  }
+
+  #lookForOwnName(): void {
+    for (const asked of this.#options.peerList?.askEach() ?? []) {
+      void asked.then(({ kind }) => {
+        this.#isListed ||= kind === 'self'
+      })
+    }
   }
 
   #ask(to: Address): void {
@@ -213,10 +230,21 @@ export class CloneChecks {
     if (!copy) return
     this.#addAddresses([...members.map(peerAddressOf), ...answer.askers])
     const verdict = judgeCopy(copy, this.#recentAnswers, this.#place)
-    if (verdict.kind !== 'join' && verdict.kind !== 'stop') return
+    if (verdict.kind === 'claim' || verdict.kind === 'wait') return
     this.stop()
     if (verdict.kind === 'join') this.#options.onRedundant(verdict.leader.members)
-    else this.#supersede(copy, verdict.leader)
+    else if (verdict.kind === 'stop') this.#supersede(copy, verdict.leader)
+    else this.#stayOut()
+  }
+
+  /** It leaves no mark, so that the setting or `raftcached moved` still works afterwards. */
+  #stayOut(): void {
+    const { id, directory, onFailure } = this.#options
+    onFailure(
+      new SupersededError(
+        `this server's data is a copy, and its original, server ${id}, belongs at another address, so this server stays out of the cluster, and nothing in ${directory} was deleted: to add this machine, run raftcached join with a current token; in an image that is meant to join, set RAFTCACHED_JOIN_AS_COPY=1 (--join-as-copy)`,
+      ),
+    )
   }
 
   #onSeek(seek: Shaped<typeof PLAIN_SEEK>, from: Address): void {
@@ -240,8 +268,12 @@ export class CloneChecks {
   }
 
   get #place(): CopyPlace {
+    const { self, peer, joinsAsCopy } = this.#options
     return {
-      self: this.#options.self,
+      self,
+      isDirect: peer.host === self.sip,
+      isListed: this.#isListed,
+      isMeantToJoin: joinsAsCopy === true,
       isSought: this.#isSought,
       isOverdue: !this.#isRecent(this.#startMs),
     }

@@ -2,8 +2,8 @@
  * Decides what becomes of a token member whose data directory is a detected copy. Pure.
  *
  * The copy may be a clone, whose original must be left alone, or a moved directory, which may have the only
- * data. A cluster that works without the copy needs no such distinction, so the copy becomes a new member,
- * unless it runs in the place of its original.
+ * data. A cluster that works without the copy needs no such distinction. The copy then goes on only in the place
+ * of its original, or if it is meant to join: a machine that is booted for a test must not reach the real data.
  *
  * See docs/internals/design/token-clusters.md#clones.
  */
@@ -49,6 +49,8 @@ export type Holdings = Shaped<typeof HOLDINGS>
 export type CopyVerdict =
   /** `join`: delete the data, and become a new member. `stop`: keep the data, and never serve it. */
   | { readonly kind: 'join' | 'stop'; readonly leader: Holdings }
+  /** Keep the data, and exit: the cluster does not need this copy, and nobody has asked it to join. */
+  | { readonly kind: 'stayOut' }
   /** `claim`: ask for the original's ID, as a moved directory does (discovery/relocation/confirmation.ts). */
   | { readonly kind: 'claim' | 'wait' }
 
@@ -60,6 +62,12 @@ export interface CopyPlace {
   readonly isSought: boolean
   /** Whether every running member has had the time to answer, and to seek it. */
   readonly isOverdue: boolean
+  /** Whether the machine itself has that address. */
+  readonly isDirect: boolean
+  /** Whether a name in `--peers` leads to this process. */
+  readonly isListed: boolean
+  /** Whether it has `--join-as-copy`. */
+  readonly isMeantToJoin: boolean
 }
 
 /** @param answers The recent answers of other servers. */
@@ -92,19 +100,40 @@ function judgeRedundant(
   peers: readonly Holdings[],
   place: CopyPlace,
 ): CopyVerdict {
-  if (!isInPlace(copy, leader, place) || hasOriginal(copy, peers)) return { kind: 'join', leader }
+  if (!isInPlace(copy, leader, place) || hasOriginal(copy, peers))
+    return judgeNewMember(copy, leader, peers, place)
   const voters = votersIn(leader)
   const allAnswer = voters.every((voter) => [copy, ...peers].some(({ id }) => id === voter))
   // No `seek` has arrived, or a voter is down and cannot confirm. A new ID needs neither.
   const isStuck = place.isOverdue && !(place.isSought && allAnswer)
   // The leader's answer may be from before the next member stopped.
-  if (isStuck && canElect(voters, peers)) return { kind: 'join', leader }
+  if (isStuck && canElect(voters, peers)) return judgeNewMember(copy, leader, peers, place)
   return { kind: place.isSought ? 'claim' : 'wait' }
 }
 
+/** Unless it is meant to join, a copy must have taken over the address or the listed name of a stopped server. */
+function judgeNewMember(
+  copy: Holdings,
+  leader: Holdings,
+  peers: readonly Holdings[],
+  place: CopyPlace,
+): CopyVerdict {
+  if (place.isMeantToJoin) return { kind: 'join', leader }
+  if (hasOriginal(copy, peers)) return { kind: 'stayOut' }
+  const hasAddress = [leader, copy].some((witness) => isAtListedAddress(copy, witness, place))
+  if (hasAddress && (place.isDirect || place.isSought)) return { kind: 'join', leader }
+  // A clone may resolve its original's name to itself, so the original must have had the time to answer.
+  if (!place.isOverdue) return { kind: 'wait' }
+  return place.isListed ? { kind: 'join', leader } : { kind: 'stayOut' }
+}
+
 /** Whether the log of `witness` has the copy's ID at the copy's address, and the peers could confirm a move. */
-export function isInPlace(copy: Holdings, witness: Holdings, { self }: CopyPlace): boolean {
-  if ([copy, witness].some((each) => votersIn(each).length < 3)) return false
+export function isInPlace(copy: Holdings, witness: Holdings, place: CopyPlace): boolean {
+  const hasThree = [copy, witness].every((each) => votersIn(each).length >= 3)
+  return hasThree && isAtListedAddress(copy, witness, place)
+}
+
+function isAtListedAddress(copy: Holdings, witness: Holdings, { self }: CopyPlace): boolean {
   const listed = witness.members.find(({ id }) => id === copy.id)
   return listed?.sip === self.sip && listed.sport === self.sport
 }

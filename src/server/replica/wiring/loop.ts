@@ -1,5 +1,7 @@
 /** Builds the last stage: the loop, and the parts through which writes, messages and operators enter. */
+
 import { DEFAULT_RULES } from '../../../options/defaults.ts'
+import { SessionKeeper } from '../../cache/session-keeper.ts'
 import { UnchangedWrites } from '../../write/unchanged-writes.ts'
 import { WritePath } from '../../write/write-path.ts'
 import { Admin } from '../admin.ts'
@@ -217,6 +219,13 @@ function createLoop(
     staleCache: storage.staleCache,
     evictionUpkeep: upkeep.evictionUpkeep,
     emptyingWatch: upkeep.emptyingWatch,
+    sessionKeeper: new SessionKeeper({
+      logger: options.logger,
+      raft: core.raft,
+      state: core.state,
+      limits: writes.proposer,
+      keep: (lists) => admin.keepKnownSessions(lists),
+    }),
     maintenance: upkeep.maintenance,
     roleChanges,
     admin,

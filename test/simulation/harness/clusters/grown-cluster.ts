@@ -9,12 +9,12 @@ export async function grown(count: number) {
   const { world, network } = cluster
   const all: Machine[] = []
   const pass = (ms: number) => cluster.pass(ms)
-  const add = async (image?: Image) => {
+  const add = async (image?: Image, isMeantToJoin = true) => {
     const settings = { ...SETTINGS, timing: 'shipped', evictAfterMs: 8_000 } as const
     const machine = new Machine(world, network, `m${all.length + 1}`, [], settings, () => {})
     all[0]?.takeImage()
     machine.token = all[0]?.token ?? null
-    if (image) machine.cloneFrom(image)
+    if (image) machine.cloneFrom(image, isMeantToJoin)
     all.push(machine)
     machine.startAfter(0)
     await pass(3_000)

@@ -58,6 +58,8 @@ export class Machine extends ServerProcess {
   memberOptions: ServerProcess['overrides'] = {}
   /** The server's ID when its disk was last replaced by a copy. */
   copiedId: string | null = null
+  /** Whether it has `--join-as-copy`. */
+  joinsAsCopy = false
   /** Oldest first. */
   readonly images: Image[] = []
   /** Whether the package's units run the server. Only the server notices: its port still closes. */
@@ -107,7 +109,8 @@ export class Machine extends ServerProcess {
   }
 
   /** Gives a new machine the disk and the token of another. */
-  cloneFrom({ disk, token }: Image): void {
+  cloneFrom({ disk, token }: Image, isMeantToJoin = true): void {
+    this.joinsAsCopy = isMeantToJoin
     this.token = token
     this.isClone = true
     this.host.disk = disk.copied(this.host.diskOptions, true)
@@ -192,7 +195,8 @@ export class Machine extends ServerProcess {
       peers: names.map((host) => ({ host })),
     })
     this.whyWaiting = ''
-    this.overrides = { ...role, isOnlyAddress: true, startOptions: this.startOptions }
+    const { startOptions, joinsAsCopy } = this
+    this.overrides = { ...role, isOnlyAddress: true, startOptions, joinsAsCopy }
   }
 
   async #prepare(io: Io, token: Token): Promise<void> {
@@ -203,6 +207,7 @@ export class Machine extends ServerProcess {
     this.overrides = {
       ...role,
       readToken: async () => this.token ?? token,
+      joinsAsCopy: this.joinsAsCopy,
       isOnlyAddress: true,
       ...this.memberOptions,
       ...(this.membership && { membership: this.membership }),

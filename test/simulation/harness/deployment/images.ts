@@ -71,13 +71,17 @@ export async function restoreAny(site: Site): Promise<void> {
   site.driver.restoresMs.push(world.nowMs)
   site.driver.raft.suspend()
   const all = site.machines.splice(0)
+  /** Their images are from the middle of a join, so `raftcached recover` refuses them. */
+  const unlisted = new Set<Machine>()
   for (const machine of all.filter(() => world.chance(0.6))) {
     const { id, group, peerPort } = machine
     // Not drawn: 'images without a common address'.
     const fits = (image: Image): boolean =>
       image.id === id && image.group === group && image.peerPort === peerPort
     site.destroy(machine)
-    restore(site, world.pick(machine.images.filter(fits)), world.between(0, 3_000))
+    const image = world.pick(machine.images.filter(fits))
+    if (image.members.every((member) => member.id !== id)) unlisted.add(machine)
+    restore(site, image, world.between(0, 3_000))
   }
   await world.runFor(COMPARED_MS)
   const led = (): Machine[] => all.filter(({ replica }) => replica?.raft.leaderId)
@@ -85,7 +89,8 @@ export async function restoreAny(site: Site): Promise<void> {
   const hasLeader = led().length > 0
   const running = all.filter((machine) => !site.refusing.has(machine))
   if (running.length === 0) site.driver.failLater('only one side stops', 'no server runs')
-  site.machines.push(...(hasLeader ? led() : running.slice(0, 1)))
+  const recoverable = running.filter((machine) => !unlisted.has(machine))
+  site.machines.push(...(hasLeader ? led() : recoverable.slice(0, 1)))
   const others = all.filter((machine) => !site.machines.includes(machine))
   for (const other of others) site.destroy(other)
   for (const survivor of hasLeader ? [] : site.machines) await recover(site, survivor)

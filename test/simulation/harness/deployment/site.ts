@@ -154,7 +154,18 @@ export class Site {
     return () => this.until(() => why)
   }
 
+  /** The operator lets a copy join that has stayed out, unless it should have gone on by itself. */
+  #admitCopy(copy: Machine, id: string): boolean {
+    const { sip, sport } = copy.address
+    const hasOriginal = this.#all.some((other) => other !== copy && other.id === id)
+    const listed = this.leader?.replica?.raft.config.members.find((member) => member.id === id)
+    copy.joinsAsCopy = true
+    return hasOriginal || listed?.sip !== sip || listed.sport !== sport
+  }
+
   #mayExit(machine: Machine, error: Error): boolean {
+    const [, originalId] = /its original, server (\w+), belongs/.exec(error.message) ?? []
+    if (originalId && this.machines.includes(machine)) return this.#admitCopy(machine, originalId)
     const isFinal = error instanceof SupersededError || error instanceof SettingError
     if (!isFinal || this.machines.includes(machine)) return false
     machine.isOff = true

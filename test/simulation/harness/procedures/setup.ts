@@ -49,11 +49,17 @@ export function procedureNamed(
   name: ProcedureName,
   member: ModelMachine,
   address?: GivenAddress,
+  hasBareIds = false,
 ): (run: ProcedureRun) => Promise<unknown> {
   const request = { address, readUsers: () => Promise.reject(new Error('logins are not modelled')) }
   switch (name) {
     case 'takeover':
-      return (run) => takeOver(run, { keep: [USER_PREFIX], yes: true })
+      return (run) =>
+        takeOver(run, {
+          keep: [USER_PREFIX],
+          yes: true,
+          ...(hasBareIds && { possibleSessions: true }),
+        })
     case 'undo':
       return undoTakeover
     case 'invite':
@@ -79,7 +85,10 @@ async function setUp(
       await machine.world.runFor(1_000)
       await completeIn(machine.world, 'a login', () => new MachineUsers(machine, true).probe())
     }
-    const { end, output } = await runModelCommand(machine, procedureNamed(name, first))
+    const { end, output } = await runModelCommand(
+      machine,
+      procedureNamed(name, first, undefined, hasBareIds),
+    )
     if (end !== 'success') fail('an undisturbed command succeeds', output)
     machine.enabled.add(BACKUPS)
   }

@@ -224,7 +224,7 @@ export class ProcedureTrial {
     let hasRushed = false
     const outcome = await runModelCommand(
       this.#machine,
-      procedureNamed(name, this.#witness, address),
+      procedureNamed(name, this.#witness, address, this.#users.hasBareIds),
       interruption,
       (call) => {
         if (this.#world.chance(VISIT_RATIO)) this.#visit()

@@ -39,10 +39,10 @@ export class MachineUsers {
   readonly #sessions = new Map<string, Write>()
 
   /** Whether every second session has no prefix. */
-  readonly #hasBareIds: boolean
+  readonly hasBareIds: boolean
 
   constructor(machine: ModelMachine, hasBareIds: boolean) {
-    this.#hasBareIds = hasBareIds
+    this.hasBareIds = hasBareIds
     this.#machine = machine
     this.#io = new ModelProcess(machine, 0).io
   }
@@ -69,7 +69,7 @@ export class MachineUsers {
     const { world, ip } = this.#machine
     const number = ++this.stats.operationCount
     const id = `${ip}-${number}`
-    const isBare = this.#hasBareIds && number % 2 === 0
+    const isBare = this.hasBareIds && number % 2 === 0
     const key = loggedIn ?? (isBare ? bareId(id) : USER_PREFIX + id)
     const before = this.#sessions.get(key)
     const startMs = this.wallMs
@@ -96,7 +96,7 @@ export class MachineUsers {
 
   /** @returns `HD` if the port stores a session, or else `refused`, `reset`, `timeout` or an error. */
   async probe(): Promise<string> {
-    const keys = [`${USER_PREFIX}probe`, ...(this.#hasBareIds ? [bareId('probe')] : [])]
+    const keys = [`${USER_PREFIX}probe`, ...(this.hasBareIds ? [bareId('probe')] : [])]
     const reply = await this.#ask(keys.map((key) => `ms ${key} 1 T86400\r\nx`))
     return reply.startsWith('HD') ? 'HD' : reply
   }

@@ -137,6 +137,7 @@ async function memberRole(
   return {
     ...role,
     readToken: async () => parseTokenFile((await io.disk.readFile(path)) ?? bytes, path),
+    joinsAsCopy: given.joinAsCopy,
     isOnlyAddress: true,
     startOptions: startOptionsOf(given),
     advertiseCip: client.host,

@@ -4,6 +4,7 @@ import {
   NO_EVICTION,
   withLists,
 } from '../../../../src/protocol/cluster/eviction-settings.ts'
+import { persistsSessions } from '../../../../src/protocol/cluster/settings.ts'
 import {
   bootstrapSettings,
   describeChanged,
@@ -56,7 +57,6 @@ describe('unchanged options', () => {
   const { cacheMode: _, whenFull: __, ...plain } = FIRST
 
   test.each([
-    ['an added prefix', configured(FIRST, { keep: ['a:', 'b:'] })],
     ['emptied lists', configured(FIRST, { keep: [], except: [] })],
     ['the item size', { ...FIRST, itemSizeMax: 1_024 }],
     ['the modes', plain],
@@ -67,6 +67,12 @@ describe('unchanged options', () => {
     expect(start(start(stored, {}), FLAGS, NO_ITEMS)).toEqual(stored)
     expect(optionNeedingEviction(stored, options, ITEMS)).toBeNull()
     expect(describeOverridden(stored, options)).not.toEqual([])
+  })
+
+  test('neither undo nor report an added prefix', () => {
+    const stored = configured(FIRST, { keep: ['a:', 'b:'] })
+    expect(start(stored, FLAGS)).toEqual(stored)
+    expect(describeOverridden(stored, { evicts: true, ...FLAGS })).toEqual([])
   })
 
   test('include -M', () => {
@@ -96,7 +102,6 @@ test('the command that applies an overridden list drops no other prefix', () => 
   const stored = configured(FIRST, { keep: ['a:', 'b:'] })
   const adviceFor = (...keep: string[]) => describeOverridden(stored, { evicts: true, keep }).join()
   expect(adviceFor('a:', 'c:')).toContain('run raftcached config keep --add a: c:')
-  expect(adviceFor('a:')).toContain('nothing needs to change')
 })
 
 test('a list that does not fit applies at a later start', () => {
@@ -161,4 +166,45 @@ test('the advice for -M ends cache mode first, because that needs eviction', () 
   expect(describeOverridden(start({}, FLAGS), { evicts: false })).toContainEqual(
     expect.stringContaining('raftcached config cache-mode off && raftcached config evict none'),
   )
+})
+
+describe('cache mode', () => {
+  const KEEP = { keep: ['a:'] }
+  const evicting = start({}, {}, NO_ITEMS)
+  /** As version 0.9.0 has left a store that was started with `--keep a:`. */
+  const { cacheMode: _, ...released } = start({}, KEEP, NO_ITEMS)
+
+  test.each<[string, StoredSettings, Partial<StartOptions>, 'on' | undefined]>([
+    ['a new store has a prefix', {}, KEEP, 'on'],
+    ['a new store has a form', {}, { keepId: ['{hex:64}'] }, 'on'],
+    ['the first prefix is added', evicting, KEEP, 'on'],
+    ['nothing is kept', {}, {}, undefined],
+    ['the store does not evict', {}, { ...KEEP, evicts: false }, undefined],
+    ['an option declines it', {}, { ...KEEP, isCacheMode: false }, undefined],
+    [
+      'an earlier option has declined it',
+      start({}, { isCacheMode: false }, NO_ITEMS),
+      KEEP,
+      undefined,
+    ],
+    ['a store is upgraded', released, KEEP, undefined],
+    ['a second prefix is added', released, { keep: ['a:', 'b:'] }, undefined],
+    ['a store without a record is upgraded', configured({}, { evict: ['all'] }), KEEP, undefined],
+  ])('if %s', (_name, stored, options, mode) => {
+    expect(start(stored, options, NO_ITEMS).cacheMode).toBe(mode)
+  })
+
+  test('a new cluster with a prefix has it', () => {
+    expect(bootstrapSettings({ evicts: true, ...KEEP }, 0).cacheMode).toBe('on')
+  })
+})
+
+test('the choice of possible sessions lasts until a start with a volatile cache alone', () => {
+  const persisting = start({}, { isVolatile: true, persistsSessions: true }, NO_ITEMS)
+  const { persistSessions: _, ...released } = persisting
+  for (const stored of [persisting, released]) {
+    expect(persistsSessions(start(stored, {}))).toBe(true)
+    expect(persistsSessions(start(start(stored, { isVolatile: true }), {}))).toBe(false)
+  }
+  expect(FIRST).not.toHaveProperty('persistSessions')
 })

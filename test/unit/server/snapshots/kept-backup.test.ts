@@ -1,4 +1,4 @@
-/** A backup of a store in cache mode has the kept items and the possible sessions, as of one moment. */
+/** A backup of a store in cache mode has the kept items, as of one moment. */
 import { expect, test, vi } from 'vitest'
 import { MIB } from '../../../../src/protocol/bytes.ts'
 import { PINNED } from '../../../../src/server/keystore/item.ts'
@@ -67,13 +67,13 @@ const backUp = (member: Member) => read(member, member.replica.keystore.openKept
 const filesOf = async ({ machine }: Member) =>
   (await machine.disk.list(GROUP)).filter((name) => /^(keystore|backup)/.test(name))
 
-test('it has kept items, locks and possible sessions, and leaves no file', async () => {
-  const wanted = { ...LONG_CARTS, 'cart:6': 'teapot', 'mysession:1': 'alice' }
+test('it has kept items and locks, and leaves no file', async () => {
+  const wanted = { ...LONG_CARTS, 'cart:6': 'teapot' }
   const member = await memberWith({
     ...wanted,
     'page:1': 'a',
     'page:2': LONG,
-    'cart:page:sess': 'b',
+    'mysession:1': 'alice',
   })
   plant(member, 'job', PINNED)
   plant(member, 'cart: with spaces')
@@ -84,6 +84,18 @@ test('it has kept items, locks and possible sessions, and leaves no file', async
   const whole = await read(member, member.replica.keystore.openBackup())
   expect(whole.items).toHaveProperty(['page:1'])
   expect(header).toEqual({ ...whole.header, history: undefined })
+})
+
+const RECORD = { startOptions: { evicts: true, persistsSessions: true } }
+
+test.each<[string, Partial<Config>, string[]]>([
+  ['the setting', { persistSessions: 'on' }, ['mysession:1']],
+  ['the record of an earlier release', RECORD, ['mysession:1']],
+  ['that record, once the setting is off', { ...RECORD, persistSessions: 'off' }, []],
+])('under %s, it has possible sessions or not', async (_, settings, keys) => {
+  const stored = { 'mysession:1': 'alice', 'cart:page:sess': 'b', 'page:1': 'a' }
+  const member = await memberWith(stored, { ...CACHE_MODE, ...settings })
+  expect(Object.keys((await backUp(member)).items)).toEqual(keys)
 })
 
 test.each<[string, Partial<Config>, string[]]>([

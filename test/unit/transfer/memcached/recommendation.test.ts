@@ -1,6 +1,12 @@
 import { expect, test } from 'vitest'
+import {
+  type EvictionLists,
+  formsOf,
+  LIST_NAMES,
+  LISTS,
+  statOfList,
+} from '../../../../src/protocol/cluster/eviction-settings.ts'
 import { mayBeSession } from '../../../../src/protocol/programs/possible-sessions.ts'
-import type { Presumption } from '../../../../src/transfer/memcached/fates.ts'
 import {
   type ChosenLists,
   modeFlagsOf,
@@ -8,6 +14,7 @@ import {
 } from '../../../../src/transfer/memcached/recommendation.ts'
 import {
   selectByDefault,
+  selectForJoin,
   selectPrefixes,
   selectSurviving,
 } from '../../../../src/transfer/memcached/selection.ts'
@@ -22,10 +29,22 @@ const INDEX = '.saml.LogoutStore.'
 const VOLATILE = '--cache-mode --volatile-cache --when-full evict'
 const PERSISTING = '--cache-mode --persist-sessions --when-full evict'
 
+const GUESS = { isGuessWanted: true }
+
+/** The reply to `stats settings` of a store in cache mode. */
+function settingsOf(lists: EvictionLists, persistWord = 'on'): Map<string, string> {
+  const stats = LIST_NAMES.map((name) => [LISTS[name].stat, statOfList(lists[name] ?? [])] as const)
+  return new Map([...stats, ['cache_mode', 'on'], ['possible_sessions', persistWord]])
+}
+
 async function adviceFor(...args: Parameters<typeof surveyOf>) {
   const recommendation = recommend(await surveyOf(...args))
   const flags = modeFlagsOf(recommendation).join(' ')
-  return { ...recommendation, flags, isCopied: selectSurviving(recommendation.lists).includes }
+  return {
+    ...recommendation,
+    flags,
+    isCopied: selectSurviving(settingsOf(recommendation.lists)).includes,
+  }
 }
 
 test.each([
@@ -73,48 +92,67 @@ test('neither a known session nor many pages hide a possible session', async () 
   ])
 })
 
-test('a script still gets the possible sessions beside the known sessions', async () => {
+test('an option gets the possible sessions beside the known sessions', async () => {
   const found = await surveyOf([RAILS, 'page:1', LARAVEL])
-  const recommendation = recommend(found, {}, { presumption: 'unsure' })
+  const recommendation = recommend(found, {}, GUESS)
   expect(modeFlagsOf(recommendation).join(' ')).toBe(`--keep _session_id: ${PERSISTING}`)
-  const { includes } = selectSurviving(recommendation.lists)
+  const { includes } = selectSurviving(settingsOf(recommendation.lists))
   expect([RAILS, LARAVEL, 'page:1'].map(includes)).toEqual([true, true, false])
 })
 
-test.each([
-  [[`sess_${HEX}`], true],
-  [['session:17'], true],
-  [[`${HEX}_session`], true],
-  [['app:sid:1', 'app:sid:2'], true],
-  [[`query:${HEX}`], false],
-  [['stats:sessions'], false],
-  [['page:1', 'page:2', 'page:jam-session', 'page:session-notes'], false],
-])('beside known sessions, %j persist only if their name says so: %s', async (keys, expected) => {
-  expect((await adviceFor([RAILS, 'menu', ...keys])).persistsSessions).toBe(expected)
+test.each([[[]], [['page:1']], [[LARAVEL]], [[`sess_${HEX}`]], [[RAILS, 'session:17']]])(
+  'unasked, the cache of %j is volatile',
+  async (keys) => {
+    const { flags, rows } = await adviceFor(keys)
+    expect(flags).toContain(VOLATILE)
+    expect(rows.filter(({ fate }) => fate === 'copy')).toEqual([])
+  },
+)
+
+test('recognized sessions are kept beside chosen prefixes, unless a list says otherwise', async () => {
+  const found = await surveyOf([RAILS, 'rlflx:10.0.0.1'])
+  const keepFor = (chosen: ChosenLists) => recommend(found, chosen).lists.keep
+  expect(keepFor({ keep: ['cart:'] })).toEqual(['cart:', '_session_id:'])
+  expect(keepFor({ evict: ['all'] })).toEqual(['_session_id:', 'rlflx:'])
+  expect(keepFor({ keep: ['_s'] })).toEqual(['_s'])
+  expect(keepFor({ keep: ['cart:'], except: ['_session_id:'] })).toEqual(['cart:'])
+  expect(keepFor({ keep: [] })).toEqual([])
 })
 
 test('neither rate limits nor a mistyped prefix count as known sessions', async () => {
   const found = await surveyOf(['rlflx:10.0.0.1', LARAVEL])
   for (const chosen of [{}, { keep: ['rlflx:'] }, { keep: ['rlflx:', 'sesion:'] }])
-    expect(recommend(found, chosen)).toMatchObject({
-      persistsSessions: true,
-      hasFoundSessions: false,
-    })
+    expect(recommend(found, chosen).hasFoundSessions).toBe(false)
 })
 
-test.each<[string[], ChosenLists, Presumption]>([
-  [[], {}, 'byEvidence'],
-  [['page:1'], {}, 'cache'],
-  [[`last_commit:${HEX}`], {}, 'byEvidence'],
-  [[`last_commit:${HEX}`], {}, 'unsure'],
-  [['page:1'], { keep: ['sesion:'] }, 'unsure'],
+test.each<[string[], ChosenLists, boolean]>([
+  [[], {}, false],
+  [[`last_commit:${HEX}`], {}, false],
+  [[`last_commit:${HEX}`], {}, true],
+  [['page:1'], { keep: ['sesion:'] }, true],
 ])(
-  'warns that no session is among %j, with %j and the presumption %s',
-  async (keys, chosen, presumption) => {
-    const { warnings } = recommend(await surveyOf(keys), chosen, { presumption })
+  'warns that no session is among %j, with %j and a guess: %s',
+  async (keys, chosen, isGuessWanted) => {
+    const { warnings } = recommend(await surveyOf(keys), chosen, { isGuessWanted })
     expect(warnings.at(-1)).toMatch(/^no key looks like a session.*may be lost.*--cookie/)
   },
 )
+
+test('a copy carries possible sessions only for a store that persists them', () => {
+  const lists = { evict: ['all'], keep: ['cart:'] }
+  const [persisting, plain] = [settingsOf(lists), settingsOf(lists, 'off')]
+  const keys = ['cart:1', RAILS, LARAVEL, `permissions:${HEX}`]
+  for (const { includes } of [selectByDefault(plain), selectForJoin(plain, plain, [])])
+    expect(keys.map(includes)).toEqual([true, true, false, false])
+  for (const { includes } of [
+    selectByDefault(persisting),
+    selectForJoin(persisting, null, []),
+    selectForJoin(plain, persisting, []),
+  ])
+    expect(keys.map(includes)).toEqual([true, true, true, true])
+  const revealed = selectForJoin(plain, null, formsOf(['laravel_cache_:{alnum:40}']))
+  expect(keys.map(revealed.includes)).toEqual([true, true, true, false])
+})
 
 test('cached keys without an expiry are not counted as sessions', async () => {
   const { sessionsWithoutExpiry } = await adviceFor([RAILS, `query:${HEX}`], { expiresS: -1 })
@@ -129,29 +167,22 @@ test.each([
   `h2o:ssl-session-cache:${DIGEST}`,
   `nghttpx:tls-session-cache:${HEX}${HEX}`,
 ])('%s never reaches the disk on a guess', async (secret) => {
-  for (const others of [[], [RAILS], [LARAVEL], [`sess_${HEX}`]]) {
-    for (const presumption of ['byEvidence', 'unsure'] as const) {
-      const found = await surveyOf([secret, ...others])
-      const { lists, isVolatile, persistsSessions } = recommend(found, {}, { presumption })
-      expect(isVolatile || persistsSessions).toBe(true)
-      expect(selectSurviving(lists).includes(secret)).toBe(false)
-    }
-  }
+  const { lists } = recommend(await surveyOf([secret, RAILS]), {}, GUESS)
+  expect(selectSurviving(settingsOf(lists)).includes(secret)).toBe(false)
 })
 
-test('sessions whose prefixes do not fit are copied, and eviction stays on', async () => {
+test('sessions whose prefixes do not fit are named, and eviction stays on', async () => {
   const keys = Array.from({ length: 40 }, (_, at) => `site${at}:${RAILS}`)
-  const { flags, lists, warnings, isCopied } = await adviceFor([...keys, `a,b:${RAILS}`])
-  expect([lists.keep.length, flags.endsWith(PERSISTING)]).toEqual([32, true])
+  const { flags, lists, warnings } = await adviceFor([...keys, `a,b:${RAILS}`])
+  expect([lists.keep.length, flags.endsWith(VOLATILE)]).toEqual([32, true])
   expect(warnings).toEqual([expect.stringMatching(/^not all prefixes fit .* 9 keys/)])
-  expect(keys.every(isCopied)).toBe(true)
 })
 
 test('no well-known lock is kept or copied, also under a wider prefix', async () => {
   const locks = ['app:laravel_unique_job:Reindex', `app:framework/schedule-${HEX}01234567`]
   for (const chosen of [{}, { keep: ['app:'] }]) {
     const { lists } = recommend(await surveyOf(locks), chosen)
-    expect(locks.filter(selectSurviving(lists).includes)).toEqual([])
+    expect(locks.filter(selectSurviving(settingsOf(lists)).includes)).toEqual([])
   }
 })
 
@@ -163,10 +194,10 @@ test('the lock of a CodeIgniter session is neither kept nor copied', async () =>
 
 test('chosen lists decide on possible sessions', async () => {
   const found = await surveyOf([`a${HEX}`, `b${HEX}`], { configured: ['a', 'b'] })
-  const fates = (chosen: ChosenLists, presumption: Presumption = 'byEvidence') =>
-    recommend(found, chosen, { presumption }).rows.map(({ fate }) => fate)
+  const fates = (chosen: ChosenLists, isGuessWanted = false) =>
+    recommend(found, chosen, { isGuessWanted }).rows.map(({ fate }) => fate)
   expect(fates({ keep: ['a'] })).toEqual(['keep', 'cache'])
-  expect(fates({ keep: ['a'] }, 'unsure')).toEqual(['keep', 'copy'])
+  expect(fates({ keep: ['a'] }, true)).toEqual(['keep', 'copy'])
   expect(fates({ evict: ['b'] })).toEqual(['keep', 'cache'])
 })
 
@@ -180,7 +211,7 @@ test.each<[string[], ChosenLists, string[]]>([
   [[], { keep: ['sp1.session.'] }, ['sp1.session.', `sp1${INDEX}`]],
   [[SAML], { keep: ['.sess'] }, ['.sess', INDEX]],
   [[SAML], { keep: ['.s'] }, ['.s']],
-  [[SAML], { keep: ['cart:'] }, ['cart:']],
+  [[SAML], { keep: ['cart:'] }, ['cart:', INDEX, '.session.']],
   [[SAML], { evict: ['.saml.'] }, [INDEX]],
   [[`s:${DIGEST}`], { keep: ['s:'] }, ['s:', 'd:']],
   [[`s:${DIGEST}`], {}, []],
@@ -204,7 +235,7 @@ test('every copy of sessions includes their logout index', () => {
   for (const { includes, hasOthers } of [
     selectPrefixes(['.session.']),
     selectByDefault(new Map(Object.entries(settings))),
-    selectSurviving({ evict: ['all'], keep: ['.session.'] }),
+    selectSurviving(settingsOf({ evict: ['all'], keep: ['.session.'] })),
   ]) {
     expect([hasOthers, includes(`${INDEX}${HEX}:7`), includes('page:1')]).toEqual([
       true,

@@ -91,8 +91,8 @@ test.each([
   ['a readable key', '{base64url:32}', 'most-popular-articles-this-month'],
 ])('no entry is proposed if %s has the form of the sessions', async (_, form, key) => {
   const advice = await adviceFor(sessionsOf(programOf(form), 100), [key])
-  expect(advice).toMatchObject({ forms: [], persistsSessions: true })
-  expect(advice.printed).toMatch(/and other values[\s\S]*half of a cache/)
+  expect(advice).toMatchObject({ forms: [], isVolatile: true })
+  expect(advice.printed).toMatch(/and other values[\s\S]*there are sessions.*--possible-sessions/)
 })
 
 test('a cached page that has the word of a session is no session', async () => {
@@ -115,7 +115,7 @@ test.each<[GroupVerdict, object]>([
 test('keys that the fallback persists are not shown as cached, whatever the answer', async () => {
   const found = await surveyOf([...digestsUnder('a:', 16, 3), ...digestsUnder('b:', 16, 3)])
   const verdicts = new Map(found.prefixes.slice(1).map((row) => [row, 'cache' as const]))
-  const { rows } = recommend(found, {}, { verdicts })
+  const { rows } = recommend(found, {}, { verdicts, isGuessWanted: true })
   expect(rows.map(({ fate }) => fate)).toEqual(['copy', 'copy'])
 })
 
@@ -145,9 +145,10 @@ test('no row shows an ID that begins several keys', async () => {
   expect(printed).not.toContain(id)
 })
 
-test("keys that are named as sessions stay undecided under Laravel's prefix", async () => {
+test("keys that are named as sessions get a warning under Laravel's prefix", async () => {
   const advice = await adviceFor(sessionsOf(LARAVEL, 5), digestsUnder('laravel_cache:sess:', 16, 5))
-  expect(advice).toMatchObject({ forms: [LARAVEL.form], persistsSessions: true })
+  expect(advice).toMatchObject({ forms: [LARAVEL.form], isVolatile: true })
+  expect(advice.printed).toMatch(/another program's sessions among 5 keys/)
 })
 
 test("a cached request with Laravel's token is no session", async () => {
@@ -176,10 +177,8 @@ test('no row shows an ID that has hyphens', async () => {
   expect((await adviceFor({}, keys)).printed).not.toContain(id)
 })
 
-test('with nothing to keep, the advice names the disk and the next step', async () => {
+test('with nothing to keep, the cache is volatile, and the advice names the next step', async () => {
   const { warnings, isVolatile } = await adviceFor({}, digestsUnder('w3tc_1__0_pgcache_', 16, 9))
-  expect(isVolatile).toBe(false)
-  expect(warnings).toEqual([
-    expect.stringMatching(/whole cache goes to disk.*outdated.*usage --scan/),
-  ])
+  expect(isVolatile).toBe(true)
+  expect(warnings).toEqual([expect.stringMatching(/lost now and at each restart.*usage --scan/)])
 })

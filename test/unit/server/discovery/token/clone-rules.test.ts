@@ -36,7 +36,14 @@ function server(id: string, state: Holdings['state'], ...changes: Partial<Holdin
 
 const leader = (...changes: Partial<Holdings>[]) => server('b', 'leading', ...changes)
 const self = { id: 'a', sip: 'a', sport: 1 }
-const IN_PLACE = { self, isSought: true, isOverdue: false }
+const IN_PLACE: CopyPlace = {
+  self,
+  isSought: true,
+  isOverdue: false,
+  isDirect: true,
+  isListed: false,
+  isMeantToJoin: true,
+}
 const ELSEWHERE = { ...IN_PLACE, self: { ...self, sip: 'z' } }
 const RECOVERED = { cluster: 'c.1-b' }
 
@@ -114,4 +121,29 @@ test.each<[string, Holdings[], Partial<CopyPlace>, CopyVerdict['kind']]>([
 
 test('the old copy of a sole voter does not keep its ID', () => {
   expect(judgeCopy(server('a', 'copy', members('A')), ALL, IN_PLACE).kind).toBe('join')
+})
+
+const AWAY = { self: ELSEWHERE.self, isSought: false }
+const BEHIND_NAT = { isDirect: false, isSought: false }
+
+test.each<[string, Holdings[], Partial<CopyPlace>, CopyVerdict['kind']]>([
+  ['its original answers', [...ALL, ...running('a')], AWAY, 'stayOut'],
+  ['its original may yet answer', ALL, AWAY, 'wait'],
+  ['its original is down', ALL, { ...AWAY, ...LATE }, 'stayOut'],
+  ["it only advertises its original's address", ALL, { ...BEHIND_NAT, ...LATE }, 'stayOut'],
+  ['it has the address of a stopped learner', [leader(members('aB'))], { isSought: false }, 'join'],
+  ['NAT leads that address to it', [leader(members('aB'))], { isDirect: false }, 'join'],
+  ['it has the address of a removed original', [leader(members('BCD'))], {}, 'join'],
+  ['--peers names it', ALL, { ...AWAY, ...LATE, isListed: true }, 'join'],
+  ['--peers names it, and its original may yet answer', ALL, { ...AWAY, isListed: true }, 'wait'],
+  [
+    '--peers names it and its original',
+    [...ALL, ...running('a')],
+    { ...AWAY, ...LATE, isListed: true },
+    'stayOut',
+  ],
+  ['the cluster needs its vote', [server('b', 'copy'), server('c', 'copy')], AWAY, 'claim'],
+])('the verdict on a copy that is not meant to join if %s', (_, answers, given, verdict) => {
+  const place = { ...IN_PLACE, isMeantToJoin: false, ...given }
+  expect(judgeCopy(server('a', 'copy'), answers, place).kind).toBe(verdict)
 })
