@@ -299,3 +299,14 @@ test.each([2_000, 400_000])(
     expect(Number(await within(cluster, 5_000, client.incr('session:n', 1)))).toBe(2)
   },
 )
+
+test.each(PORT_FAULTS)('an empty server joins once it can reach the leader: %s', async (fault) => {
+  const { cluster, leader, followers } = await started()
+  const [emptied] = followers
+  block(cluster, emptied, leader, fault)
+  emptied.swapDisk(500)
+  await cluster.pass(6_000)
+  cluster.network.portFaults.clear()
+  await cluster.pass(5_000)
+  expect(emptied.replica?.raft.log.lastIndex).toBeGreaterThan(0)
+})

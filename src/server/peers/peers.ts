@@ -440,6 +440,8 @@ export class Peers {
         openTimer.cancel()
         outgoing.isOpen = true
         if (replaced) this.#io.timers.after(HELLO_MS, () => replaced.destroy())
+        // An empty server answers each hello only once, so a lost answer takes a new stream.
+        this.#io.timers.after(HELLO_MS, () => this.#protocols.has(id) || stream.destroy())
       },
       onData: () => {}, // answers come on the peer's own stream
       onEnd: () => stream.destroy(),
