@@ -10,7 +10,7 @@ import {
 } from '../../src/server/limits/peak-memory.ts'
 import { machineMemoryBytes } from './io.ts'
 
-/** The default in a cgroup is lower, because earlier versions need this much in the same cluster. */
+/** The default in a cgroup leaves more room than the peak needs. */
 const DEFAULT_FACTOR = 3
 const DEFAULT_BASE_BYTES = 128 * MIB
 

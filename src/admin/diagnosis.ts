@@ -20,6 +20,7 @@ import {
   MISSING_LOGIN,
   quorumSize,
 } from '../protocol/cluster/status.ts'
+import { OLDEST_PEER_RELEASE } from '../protocol/cluster/versions.ts'
 import { listed } from '../protocol/words.ts'
 import { describeLoginDifference } from './access-differences.ts'
 import { backupOf, backupProblems } from './backup-status.ts'
@@ -58,8 +59,6 @@ const CERTIFICATE_WARNING_S = 14 * 86_400
 /** Servers learn of a new leader of another shard within a second. */
 const UNREACHABLE_MS = 2_000
 const STALLED_MS = 60_000
-/** The oldest release whose servers the commands and the web page work with. */
-const OLDEST_VERSION = '0.9.0'
 
 const NO_PEER_ADDRESS: Details = {
   summary: 'This server has no peer address',
@@ -307,7 +306,7 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
   }
   for (const fault of faultsOf(member)) add(problemCodeOf(fault), fault.text)
   if (isTooOld(member)) {
-    add('serverTooOld', `runs version ${member.version}, but needs ${OLDEST_VERSION} or later`)
+    add('serverTooOld', `runs version ${member.version}, but needs ${OLDEST_PEER_RELEASE} or later`)
   }
   if (isDiskLow(member) && !problems.some(({ code }) => code === 'diskFull')) {
     const { diskFreeBytes: free, diskKeptBytes: kept } = member
@@ -328,7 +327,7 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
 }
 
 function isTooOld({ version }: MemberOverview): boolean {
-  return version !== null && version.localeCompare(OLDEST_VERSION, 'en', { numeric: true }) < 0
+  return version !== null && version.localeCompare(OLDEST_PEER_RELEASE, 'en', { numeric: true }) < 0
 }
 
 /** A server with data of another cluster, or of this one from before it was recovered. */

@@ -39,7 +39,7 @@ export function baseOf({ firsts, base }: Layout): number {
   return base ?? firsts.length
 }
 
-/** Whether servers that predate `base`, and ignore it, assign the same ranges. */
+/** Whether the shards get the same ranges without `base`. */
 function isContiguous(layout: Layout): boolean {
   return layout.firsts.length === 1 || layout.firsts.length === baseOf(layout)
 }

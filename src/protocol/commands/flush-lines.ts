@@ -17,7 +17,7 @@ export const ALL = 'all'
 const ALL_END = ` ${ALL}\r\n`
 const NEXT = 'NEXT '
 
-/** Begins the internal replies. Only a server that does not know them passes them to the client. */
+/** Begins the internal replies, which no client sees. The previous release parses this text. */
 const UPGRADE = 'SERVER_ERROR cache mode is on: upgrade this server to flush'
 const SELECTIVE = `${UPGRADE}; the eviction settings have version `
 

@@ -47,7 +47,7 @@ export interface ServerFacts extends ItemLists {
   readonly itemBytes: number
   /** The part of `itemBytes` that is kept; absent while eviction is off. */
   readonly unevictableBytes?: number | undefined
-  /** False with `persistsSessions`, because a released copy would then send only the kept keys. */
+  /** False with `persistsSessions`, because more than the kept keys then survive a restart. */
   readonly hasVolatileCache?: boolean
   readonly persistsSessions?: boolean
   /** Whether a volatile cache begins at the next start with eviction on. */

@@ -306,7 +306,7 @@ function judge(joiner: Joiner, answers: ReadonlyMap<string, Answer>): MemberFact
     throw new SettingError('the cluster runs a later version: upgrade raftcached on this machine')
   if (leader.protocol < OLDEST_PEER_PROTOCOL)
     throw new Error(
-      `the cluster has servers that are older than ${OLDEST_PEER_RELEASE}: ${UPGRADE_ADVICE}`,
+      `the cluster has servers that are older than ${OLDEST_PEER_RELEASE}: ${UPGRADE_ADVICE}; if those servers are gone for good, first upgrade the others to this version`,
     )
   const neededBytes = Math.min(
     ...ours.map((facts) => facts.memoryBytes ?? Number.POSITIVE_INFINITY),
