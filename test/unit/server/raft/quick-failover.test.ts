@@ -201,8 +201,15 @@ test('a leader whose late heartbeat spoils an election campaigns soon', () => {
 
 test('a promise to the leader does not bind a voter against that leader itself', () => {
   const cluster = settled(CACHE_LEASE)
-  expect(cluster.run('inject 3->2 preVote term=3 last=2/2')).toContain('refused')
-  expect(cluster.run('inject 1->2 preVote term=3 last=2/2')).not.toContain('refused')
+  expect(cluster.run('inject 3->2 preVote term=4 last=2/2')).toContain('refused')
+  expect(cluster.run('inject 1->2 preVote term=4 last=2/2')).not.toContain('refused')
+})
+
+test("that promise binds a voter against a copy of the leader, which is still in the leader's term", () => {
+  const cluster = settled(LEASE)
+  expect(cluster.run('inject 1->2 preVote term=3 last=2/2')).toContain('refused')
+  cluster.run('inject 1->2 vote term=3 last=2/2')
+  expect(cluster.raft(2).term).toBe(2)
 })
 
 test('a split vote is repeated at once', () => {
