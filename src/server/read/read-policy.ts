@@ -263,6 +263,7 @@ export class ReadPolicy {
 
   #mayBeOverdue(timeMs: number): boolean {
     const { machine } = this.#facts.state
+    if (machine.isFlushDue(timeMs)) return true
     return timeMs - machine.timeMs > AGE_MAX_MS && machine.mayBeDue(timeMs)
   }
 

@@ -152,6 +152,7 @@ export class LocalLog {
     await adoptSnapshot(io.disk, groupAt)
     store.cutTo(last.index)
     state.machine = machine
+    this.#queue.clear()
     keystore.replaced(last.index, received.bytes)
     this.writtenIndex = last.index
     store.commitIndex = last.index

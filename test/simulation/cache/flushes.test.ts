@@ -189,6 +189,19 @@ describe('a delayed flush', () => {
     expect(await client.ask(get('page:1'))).toBe('VA 3\r\nnew\r\n')
   })
 
+  test('hides the old items at its time, although the disks are slow to record that', async () => {
+    const scenario = await started()
+    const { cluster } = scenario
+    await store(scenario, ['page:1'])
+    await cluster.ask('flush_all 2\r\n')
+    const client = scenario.connect(leaderOf(scenario))
+    await untilFlush(scenario, 400)
+    await store(scenario, ['session:1'])
+    for (const host of cluster.hosts) host.syncDelayMs = [800, 800]
+    await untilFlush(scenario, -20)
+    expect(await client.ask(get('page:1'))).toBe('EN\r\n')
+  })
+
   test('does not wait for the next second after a write', async () => {
     const scenario = await started()
     await scenario.cluster.ask('flush_all 2\r\n')

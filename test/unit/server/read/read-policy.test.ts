@@ -52,12 +52,15 @@ function policyOf(row: Row) {
       find: (key: string) => (isPage(key) ? { expiresAtMs: 1 } : undefined),
     }) as unknown as Items
   const isDue = (timeMs: number) => timeMs >= 1
+  const isFlushDue = (timeMs: number) => facts.flushAtMs !== 0 && facts.flushAtMs <= timeMs
   const machine = {
     ...itemsNamed('applied'),
     appliedIndex: APPLIED,
     timeMs: 0,
-    isFlushDueFor: (_: string, timeMs: number) =>
-      facts.flushAtMs !== 0 && facts.flushAtMs <= timeMs,
+    isFlushDue,
+    isFlushDueFor: (_: string, timeMs: number) => isFlushDue(timeMs),
+    cache: {},
+    awaitsEmptying: () => false,
     isCacheMode: facts.isCacheMode,
     items: { isEvictableKey: (key: string) => key !== 'session' },
     mayBeDue: isDue,
