@@ -177,7 +177,9 @@ export async function lead(
   const asked = withStartOptions(raft.config, options, items, replica.clocks.unixMs)
   const isVolatile = options.isVolatile === true && isEvicting(asked.eviction)
   const sparesPossible = isVolatile ? options.persistsSessions === true : persistsSessions(asked)
-  const next = isVolatile && !sparesPossible ? withSessionsOnDisk(replica, asked) : asked
+  const cause = !isVolatile && hasDisposableCache(asked) && portWatch?.cause
+  const removesSessions = (isVolatile || cause) && !sparesPossible
+  const next = removesSessions ? withSessionsOnDisk(replica, asked) : asked
   const lists = next.eviction ?? NO_EVICTION
   const removeCache = async (): Promise<number> => {
     if (replica.isRestored) return 0 // a restore brings back exactly what its file has
@@ -188,7 +190,6 @@ export async function lead(
     await applied()
     return countBefore - items.count
   }
-  const cause = !isVolatile && hasDisposableCache(next) && portWatch?.cause
   if (cause && (await removeCache()) > 0)
     logger.warn({ cause }, `emptied the cache, ${describeEmptying(cause, 'this server')}`)
   if (isVolatile) {
@@ -217,7 +218,7 @@ export async function lead(
   replica.outliveDisk()
 }
 
-/** Keeps the well-known sessions that a first start with a volatile cache would remove from the disk. */
+/** Keeps the well-known sessions that this start would remove from the disk. */
 function withSessionsOnDisk({ state, proposer, clocks }: Replica, config: Config): Config {
   const { items } = state.machine
   while (items.evictable?.isCounting) items.countEvictable()

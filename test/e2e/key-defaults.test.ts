@@ -58,6 +58,14 @@ test('the first start with a volatile cache keeps the well-known sessions that a
   expect(await server.stats('settings')).toMatchObject({ possible_sessions: 'off' })
 })
 
+test('the start that adds the first entry keeps the well-known sessions before it empties the cache', async () => {
+  const server = await startStandalone()
+  await storeItems(server.port, [...SESSIONS, 'page:1'])
+  await server.kill('SIGTERM')
+  await server.start('--keep', 'cart:')
+  expect(await missingItems(server.port, [...SESSIONS, 'page:1'])).toEqual(['page:1'])
+})
+
 test('a restore brings back what its file has, and only the second start empties the cache', async () => {
   const server = await startStandalone('--keep', 'cart:')
   const keys = ['cart:1', 'sess:1', 'page:1']

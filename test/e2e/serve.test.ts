@@ -87,7 +87,7 @@ test('a variable turns cache mode off again, and every start logs the settings',
     served.env = { RAFTCACHED_CACHE_MODE: word }
     await served.start(...(word === '1' ? ['--keep', 'session:'] : []))
     expect(served.log).toContain(
-      `kept keys: session:; a restart removes nothing; a flush removes ${mode === 'on' ? 'the cached keys' : 'all keys'}`,
+      `kept keys: session:; a restart removes ${mode === 'on' ? 'the cached keys if it is an outage' : 'nothing'}; a flush removes ${mode === 'on' ? 'the cached keys' : 'all keys'}`,
     )
     expect(await served.stats('settings')).toMatchObject({ cache_mode: mode })
     await served.kill()

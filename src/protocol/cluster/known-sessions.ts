@@ -19,6 +19,7 @@ import {
   coversPrefix,
   type EvictionLists,
   hasKeptEntry,
+  keptEntriesOf,
   LIST_NAMES,
   namedCacheOf,
   type PrefixList,
@@ -102,12 +103,17 @@ function withSession(lists: EvictionLists, known: KnownKey): EvictionLists | nul
   const added = [known.prefix, ...indexes.filter(isOpen)].map(escapeKey)
   const decidedMax = hasDefaultNamespace(known.prefix) ? DECIDED_MAX : IMITABLE_MAX
   if (decided.length + added.length > decidedMax) return null
-  const exceptions = [...lockPrefixesOf(known), ...cachedSessionPrefixesOf(known)]
+  // An exception overrides every entry, so it must cover no key that is kept already.
+  const exceptions = [...lockPrefixesOf(known), ...cachedSessionPrefixesOf(known)].filter(
+    (prefix) =>
+      !prefixesOf(keep).some((kept) => kept.startsWith(prefix) || prefix.startsWith(kept)),
+  )
+  const suffixes = keptEntriesOf(lists).length === 0 ? lockSuffixesOf(known) : []
   const longer = {
     ...lists,
     keep: unionOf(keep, added),
     except: unionOf(except, exceptions.map(escapeKey)),
-    exceptSuffix: unionOf(exceptSuffix, lockSuffixesOf(known)),
+    exceptSuffix: unionOf(exceptSuffix, suffixes),
     decided: [...decided, ...added],
   }
   return LIST_NAMES.every((name) => whyNoList(name, longer[name] ?? []) === null) ? longer : null

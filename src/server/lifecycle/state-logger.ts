@@ -7,6 +7,7 @@ import {
   NO_EVICTION,
 } from '../../protocol/cluster/eviction-settings.ts'
 import { describeOverridden } from '../../protocol/cluster/start-options.ts'
+import { hasDisposableCache } from '../keystore/emptying.ts'
 import type { ServerOptions } from '../options.ts'
 import { memberOf } from '../raft/config.ts'
 import type { Config } from '../raft/types.ts'
@@ -48,14 +49,16 @@ export class StateLogger {
   }
 
   /** These settings persist, so the flags of a start do not show them. */
-  logSettings({ eviction = NO_EVICTION, cacheMode, whenFull }: Config): void {
+  logSettings(config: Config): void {
+    const { eviction = NO_EVICTION, cacheMode, whenFull } = config
     const { replica } = this.#state
     const lost = replica?.state.persistsSessions
       ? 'the cached keys except possible sessions'
       : 'the cached keys'
+    const durable = hasDisposableCache(config) ? 'the cached keys if it is an outage' : 'nothing'
     const effects = [
       `kept keys: ${describeKept(eviction)}`,
-      `a restart removes ${replica?.volatileCache ? lost : 'nothing'}`,
+      `a restart removes ${replica?.volatileCache ? lost : durable}`,
       `a flush removes ${cacheMode === 'on' || replica?.volatileCache ? 'the cached keys' : 'all keys'}`,
       `if kept keys fill the memory, ${whenFull === 'evict' ? 'the least used are evicted' : 'writes fail'}`,
     ]

@@ -17,7 +17,7 @@ import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { peerAddressOf } from '../../protocol/cluster/token.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
 import { carryUses } from '../cache/eviction/use-file.ts'
-import { hasDisposableCache } from '../keystore/emptying.ts'
+import { emptiesCache } from '../keystore/emptying.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
 import { logTimeAt, readClock, readingOf } from '../log/clock-file.ts'
 import { clearMarks, marksIn, whyOutdated } from '../log/directory-marks.ts'
@@ -109,9 +109,9 @@ export async function recover(
     const superseded = await files.superseded.read()
     const replaced = superseded && isSuccessor(superseded.by, clusterId) ? superseded.by : clusterId
     const newClusterId = nextEpoch(replaced, serverId)
-    const emptiesCache = hasDisposableCache(machine.config)
+    const isEmptied = emptiesCache(machine.config)
     if (isForced) {
-      if (emptiesCache) machine.beginEmptying()
+      if (isEmptied) machine.beginEmptying()
       while (machine.cache.emptiesFrom !== undefined) machine.continueEmptying()
       const members = [{ ...member, voter: true }]
       const { shard } = config
@@ -156,7 +156,7 @@ export async function recover(
       shard: config.shard ?? null,
       kind: serverKindIn(config),
       whyOutdated: whyOutdated(marks),
-      emptiesCache,
+      emptiesCache: isEmptied,
       ...survivor,
     }
   } finally {

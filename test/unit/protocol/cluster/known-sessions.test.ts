@@ -37,11 +37,18 @@ function listsAfter(
 test.each([
   [DJANGO, { keep: ['cart:', DJANGO], except: [`${DJANGO}d_db`] }],
   [PHP, { keep: ['cart:', PHP], except: [`${PHP}lock.`] }],
-  ['ci_session:', { keep: ['cart:', 'ci_session:'], exceptSuffix: [':lock'] }],
   ['my_wiki:MWSession:', { keep: ['cart:', 'my_wiki:MWSession:'] }],
   ['.session.', { keep: ['cart:', '.session.', '.saml.LogoutStore.'] }],
 ])('three sessions under %s are kept, but not their locks', (prefix, lists) => {
   expect(listsAfter(keysOf(prefix, 3))).toMatchObject(lists)
+})
+
+test('no exception is added that would cover a kept key', () => {
+  const sessions = keysOf('ci_session:', 3)
+  expect(listsAfter(sessions, { eviction: NOTHING }, true)?.exceptSuffix).toEqual([':lock'])
+  expect(listsAfter(sessions)).toMatchObject({ keep: ['cart:', 'ci_session:'], exceptSuffix: [] })
+  const eviction = { ...CARTS, keep: [`${DJANGO}d_db`] }
+  expect(listsAfter(keysOf(DJANGO, 3), { eviction })?.except).toEqual([])
 })
 
 test('the logout index of kept sessions needs no key of its own', () => {
