@@ -98,6 +98,8 @@ export interface ConnectionLoss {
 }
 
 export interface ConnectionOwner {
+  /** Whether a connection is open only once its server has answered. The kernel also accepts for a server that hangs. */
+  readonly probes: boolean
   /** Asked before queued requests are written. If it refuses, it calls `scheduleFlush` later. */
   mayWrite(connection: ServerConnection, nowMs: number): boolean
   onOpen(connection: ServerConnection): void
@@ -111,6 +113,7 @@ export interface ConnectionOwner {
 /** `reset`: the client closed a healthy connection, to drop the replies that were still to come. */
 export type ConnectionState = 'connecting' | 'open' | 'unreachable' | 'lost' | 'reset'
 
+const PROBE = 'mn\r\n'
 /** Approximate size of one socket write. Requests that stay queued can still be withdrawn. */
 const WRITE_BYTES = 256 * 1024
 /** At most this many replies may be outstanding, including those that are no longer awaited. */
@@ -156,7 +159,7 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
     this.startedMs = io.clock.monotonicMs()
     this.#progressMs = this.startedMs
     this.#stream = io.network.connect(address, {
-      onOpen: () => this.#open(),
+      onOpen: () => (owner.probes ? void this.#stream.write(PROBE) : this.#open()),
       onData: (chunk) => this.#onChunk(chunk),
       onDrain: () => {
         this.#isWritable = true
@@ -370,6 +373,7 @@ export class ServerConnection implements ReplyHandler, RequestOutput {
   }
 
   onReply(line: string): void {
+    if (this.state === 'connecting') return this.#open()
     const exchange = this.#current(line)
     if (!exchange) return
     this.#sent[this.#head++] = null

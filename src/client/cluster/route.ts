@@ -85,6 +85,7 @@ export class ShardRoute implements ReadGateOwner {
     const owner = this.#owner
     const needsSession = lane === 'writes' && !owner.ordersWrites
     return {
+      probes: owner.ordersWrites,
       mayWrite: (connection, nowMs) => !needsSession || this.numbers.prepare(connection, nowMs),
       onOpen: (connection) => {
         if (lane === 'reads') connection.gate = new ReadGate(this.#io, connection, this)

@@ -34,9 +34,10 @@ test('a second cluster is refused with an error that names both, until the first
   expect(reply).toMatch(both)
   const error = await within(cluster, 10_000, call)
   expect(error).toMatchObject({ definite: true, message: expect.stringMatching(both) })
+  await cluster.pass(5_000) // until the proxy's next probe has failed
   expect(process.proxy?.whyNotReady).toMatch(both)
 
-  await cluster.pass(12_000)
+  await cluster.pass(7_000)
   expect(await client.ask('mg k v\r\n', 'old\r\n')).toBe('VA 3\r\nold\r\n')
   expect(String(await within(cluster, 5_000, library.get('k')))).toBe('old')
   expect(await cluster.ask('mg k v\r\n', other)).toBe('EN\r\n')
