@@ -24,6 +24,7 @@ const SHUTDOWN = 'success stopping\n'
 export class InheritedPort implements HeldPort {
   /** Whether only this machine can connect. */
   isLocal = false
+  readonly inheritedMs = io.clock.monotonicMs()
   readonly #inode = fs.fstatSync(FIRST_FD).ino
   readonly #name = crc32(`${io.process.boot} ${this.#inode}`) >>> 1
 

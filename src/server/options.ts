@@ -15,6 +15,8 @@ import type { Preloaded } from './replica/preload.ts'
 
 /** Sockets that a service manager keeps open between processes. The times are infinite if unknown. */
 export interface HeldPort {
+  /** When this process got them, in monotonic time. */
+  readonly inheritedMs: number
   /** When a process last called `recordServed` at these sockets. */
   servedMsAgo(): number
   /** When the machine booted, provided that all clients run on it, and its shutdown ended the previous process. */

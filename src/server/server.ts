@@ -248,7 +248,7 @@ export class Server {
     const hasFormerData =
       options.peerList !== undefined && (await hasRenewedData(io.disk, directory))
     const found: Found = { ...identified, known, hasFormerData }
-    const history = await readPortHistory(options, found.arrival)
+    const history = await readPortHistory(options, found)
     const server = new Server(options, lock, found, admission, history)
     onCreated?.(server)
     server.#beginRelay(found)

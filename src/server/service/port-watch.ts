@@ -8,7 +8,7 @@
 import type { Timer } from '../../io/io.ts'
 import type { ServerCause } from '../../protocol/commands/empty-lines.ts'
 import { describeEmptying, hasDisposableCache } from '../keystore/emptying.ts'
-import type { Arrival } from '../log/fingerprint.ts'
+import type { Found } from '../lifecycle/member-state.ts'
 import { isMarkedStale, markStale, PORT_MARK } from '../log/stale-mark.ts'
 import type { ServerOptions } from '../options.ts'
 import type { ClientGateway } from './client-gateway.ts'
@@ -24,11 +24,13 @@ export interface PortHistory {
   readonly servedMs: number
   /** When the machine booted, if its shutdown ended both its applications and the previous process. */
   readonly bootedMs: number
+  /** Since when clients have waited for a new member to be admitted; Infinity for any other server. */
+  readonly awaitedMs: number
 }
 
 export async function readPortHistory(
   options: ServerOptions,
-  arrival: Arrival,
+  { arrival, identity }: Pick<Found, 'arrival' | 'identity'>,
 ): Promise<PortHistory> {
   const { io, directory, heldPort, hasLostData } = options
   const isStale =
@@ -37,8 +39,10 @@ export async function readPortHistory(
   const mayHaveRebooted = isStale === false && !options.standalone && !Number.isFinite(servedMs)
   const bootedMsAgo = mayHaveRebooted ? await heldPort?.bootedMsAgo() : undefined
   const bootedMs = io.clock.monotonicMs() - (bootedMsAgo ?? Number.POSITIVE_INFINITY)
+  const isJoining = options.token !== undefined && identity.clusterId === null
+  const awaitedMs = isJoining && heldPort ? heldPort.inheritedMs : Number.POSITIVE_INFINITY
   // A clone's applications are as new as its machine.
-  return { isStale: arrival.isElsewhere ? null : isStale, servedMs, bootedMs }
+  return { isStale: arrival.isElsewhere ? null : isStale, servedMs, bootedMs, awaitedMs }
 }
 
 /** The clients of a list of peers, and those of a dedicated cluster, turn to another server. */
@@ -69,9 +73,9 @@ export class PortWatch {
 
   /** Why the cache would have to be emptied if the port opened now; null if it would not. */
   get cause(): ServerCause | null {
-    const { isStale, servedMs, bootedMs } = this.#history
-    if (isStale !== false) return isStale && 'refused'
-    const sinceMs = Math.max(servedMs, bootedMs)
+    const { isStale, servedMs, bootedMs, awaitedMs } = this.#history
+    if (isStale) return 'refused'
+    const sinceMs = isStale === null ? awaitedMs : Math.max(servedMs, bootedMs)
     if (!hasOwnClients(this.#options) || !this.#isLongAgo(sinceMs)) return null
     return Number.isFinite(sinceMs) ? 'silent' : 'closed'
   }

@@ -143,6 +143,7 @@ test.each([
 ])('a member that serves %i ms after the boot of its machine reads %j', async (bootMs, reply) => {
   const { follower, read, restart } = await siteOf(3)
   const heldPort: HeldPort = {
+    inheritedMs: 0,
     servedMsAgo: () => Number.POSITIVE_INFINITY,
     bootedMsAgo: async () => bootMs,
     recordServed: () => {},
@@ -321,3 +322,18 @@ test.each([false, true])(
     )
   },
 )
+
+test.each([
+  [1_000, HIT],
+  [LONG_MS, MISS],
+])('after a new machine has waited %i ms for its admission, a read gets %j', async (ms, reply) => {
+  const { site, cluster, read } = await siteOf(3, CACHE_MODE, (machine) => {
+    machine.holdsPort = true
+  })
+  const added = site.join()
+  cutOff(cluster, added, site.machines)
+  await cluster.pass(ms)
+  cluster.network.cuts.clear()
+  await site.until(() => added.gateway?.isWritable === true)
+  expect(await read('role', added)).toBe(reply)
+})

@@ -17,6 +17,7 @@ const MARK_MS = 20_000
 const NEVER = Number.NEGATIVE_INFINITY
 
 class Observed {
+  startedMs: number | null = null
   /** When it last served with nothing due; null until it has. */
   servedMs: number | null = null
   /** When it last had a working leader, as far as its present process can know. */
@@ -110,8 +111,9 @@ export class FlushCauses {
     if (host.epoch !== observed.epoch) this.#observeEnd(machine, observed)
     const hasMissed = gateway?.missed.isAny === true
     const isServing = gateway?.isWritable === true && !hasMissed && !host.isPaused
-    const isSilent =
-      observed.servedMs === null ? machine.isClone : this.#isLongAgo(observed.servedMs)
+    observed.startedMs ??= nowMs
+    const isLate = machine.isClone || (machine.holdsPort && this.#isLongAgo(observed.startedMs))
+    const isSilent = observed.servedMs === null ? isLate : this.#isLongAgo(observed.servedMs)
     if ((isSilent && !peerList) || (!isServing && this.#isTroubled(machine)))
       observed.troubledMs = nowMs
     if (hasMissed) observed.missedMs = nowMs

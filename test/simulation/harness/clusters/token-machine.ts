@@ -137,6 +137,7 @@ export class Machine extends ServerProcess {
     this.needsRecovery = false
     if (this.needsConfirmation) await confirmMoved(io, DATA)
     this.needsConfirmation = false
+    const heldPort = this.#heldPort(io)
     if (this.needsSettingAside) {
       const name = Buffer.from(`${SET_ASIDE_PREFIX}${this.host.epoch}`)
       await replaceFile(io.disk, DATA, SET_ASIDE_MARKER, [name])
@@ -153,7 +154,7 @@ export class Machine extends ServerProcess {
     if (this.olderProtocol) this.overrides = { ...this.overrides, protocol: this.olderProtocol }
     if (this.holdsPort) {
       const hasLostData = this.#hasHadData
-      this.overrides = { heldPort: this.#heldPort(io), hasLostData, ...this.overrides }
+      this.overrides = { heldPort, hasLostData, ...this.overrides }
     }
     await super.start(io, onFailure)
     this.#hasHadData ||= this.group !== null
@@ -161,6 +162,7 @@ export class Machine extends ServerProcess {
 
   #heldPort({ clock }: Io): HeldPort {
     return {
+      inheritedMs: clock.monotonicMs(),
       servedMsAgo: () => clock.passedMs() - this.#servedMs,
       bootedMsAgo: async () => Number.POSITIVE_INFINITY,
       recordServed: () => {

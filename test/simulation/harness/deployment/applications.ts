@@ -110,11 +110,14 @@ export class Applications {
   #delete(revocation: Revocation): void {
     const { key, machine } = revocation
     const { world } = this.#site
+    let reply = ''
     const onData = (chunk: Buffer): void => {
+      reply += chunk.toString('latin1')
+      if (!reply.endsWith('\n')) return
       stream.destroy()
-      const reply = chunk.toString('latin1')
       // Disks that are completely full cannot record any removal.
-      if (reply.startsWith('S') && !reply.includes('disk space')) this.#miss(revocation, reply)
+      if (reply.startsWith('SERVER_ERROR') && !reply.includes('disk space'))
+        this.#miss(revocation, reply)
     }
     const address = { host: machine.host.name, port: CLIENT_PORT }
     const stream = this.#io.network.connect(address, { onData, onEnd() {}, onClose() {} })
