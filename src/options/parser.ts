@@ -84,7 +84,9 @@ export function readSwitch(command: Command, option: Option, variables: Variable
   const name = option.attributeName()
   const isSwitch = option.isBoolean() || option.negate
   if (!isSwitch || envVar === undefined || command.getOptionValueSource(name) !== 'env') return
-  const text = withoutComment(option.flags, variables[envVar] ?? '')
+  const given = variables[envVar]
+  if (given === undefined) return // the variable of its opposite has set it
+  const text = withoutComment(option.flags, given)
   try {
     if (parseSwitch(text)) return
   } catch (error) {
@@ -99,8 +101,9 @@ export function readSwitch(command: Command, option: Option, variables: Variable
 }
 
 export function resetOption(command: Command, option: Option): void {
-  const value = option.negate ? true : option.defaultValue
-  command.setOptionValueWithSource(option.attributeName(), value, 'default')
+  const name = option.attributeName()
+  const positive = command.options.find((each) => !each.negate && each.attributeName() === name)
+  command.setOptionValueWithSource(name, positive ? positive.defaultValue : true, 'default')
 }
 
 /** A parser of the options that memcached.conf may have. It throws its errors, and prints nothing. */

@@ -72,7 +72,7 @@ export interface ServerOptions {
   readonly isOnlyAddress?: boolean
   /** Whether a service manager keeps the clients' sockets open during a restart. */
   readonly areSocketsKept?: boolean
-  /** See service/port-watch.ts. */
+  /** See lifecycle/port-watch.ts. */
   readonly heldPort?: HeldPort | undefined
   /** Whether the machine has had a server, although the data directory may be empty. */
   readonly hasLostData?: boolean | undefined

@@ -18,6 +18,7 @@ import { forget, identify } from './identify.ts'
 import { identifyFounder } from './lifecycle/founding.ts'
 import { advertisedAddress, type MemberOptions } from './lifecycle/member-options.ts'
 import type { Found } from './lifecycle/member-state.ts'
+import { type PortHistory, PortWatch, readPortHistory } from './lifecycle/port-watch.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
 import { clientBudgetOf } from './limits/client-memory.ts'
 import { prepareDirectory } from './log/directory-marks.ts'
@@ -37,7 +38,6 @@ import { Audit } from './service/audit.ts'
 import { Backups } from './service/backup.ts'
 import { ClientGateway } from './service/client-gateway.ts'
 import type { OpenTunnel } from './service/client-services.ts'
-import { type PortHistory, PortWatch, readPortHistory } from './service/port-watch.ts'
 import { Reports } from './service/reports.ts'
 import type { ShardRouter } from './shards/shards.ts'
 import { readShardFile } from './shards/topology/shard-file.ts'
@@ -248,7 +248,7 @@ export class Server {
     const hasFormerData =
       options.peerList !== undefined && (await hasRenewedData(io.disk, directory))
     const found: Found = { ...identified, known, hasFormerData }
-    const history = await readPortHistory(options, found)
+    const history = await readPortHistory(options, found.arrival, found.identity.clusterId !== null)
     const server = new Server(options, lock, found, admission, history)
     onCreated?.(server)
     server.#beginRelay(found)

@@ -32,6 +32,7 @@ import {
 } from '../protocol/cluster/start-options.ts'
 import type { ServerAddress } from '../protocol/cluster/status.ts'
 import { PROTOCOL } from '../protocol/cluster/versions.ts'
+import type { ServerCause } from '../protocol/commands/empty-lines.ts'
 import { counted } from '../protocol/words.ts'
 import { listsForSessions } from './cache/session-keeper.ts'
 import { type LoggedCache, removalsOfCache } from './cache/volatile/logged-cache.ts'
@@ -46,7 +47,6 @@ import { DEFAULT_TIMING, type RaftTiming } from './raft/raft.ts'
 import type { Config, ServerId } from './raft/types.ts'
 import { createCluster } from './replica/open.ts'
 import type { Replica } from './replica/replica.ts'
-import type { PortWatch } from './service/port-watch.ts'
 import { SettingError } from './setting-error.ts'
 import { corruptionError } from './snapshots/only-copy.ts'
 import type { SheddingRules } from './snapshots/shedding.ts'
@@ -130,7 +130,7 @@ export function sheddingOf(options: StartOptions, limitBytes: number): SheddingR
 /** What is known from before a start. */
 interface Earlier {
   readonly loggedCache?: LoggedCache | undefined
-  readonly portWatch?: Pick<PortWatch, 'cause'>
+  readonly portWatch?: { readonly cause: ServerCause | null }
 }
 
 /** Elects this server, and commits its current address, protocol version and settings. */

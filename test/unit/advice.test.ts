@@ -35,7 +35,7 @@ const READERS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^src\/protocol\/cluster\/(unprotected-keys|lost-protection)/, ['config']],
   [/^src\/http\/dashboard\/server-flag|^bin\/store\/up\/text/, ['status']],
   // Only `serve` has a volatile cache.
-  [/^src\/(admin\/memory-problems|server\/replica\/admin)/, ['serve']],
+  [/^src\/(admin\/memory-problems|server\/replica\/admin|protocol\/cluster\/settings)/, ['serve']],
   [/^src\/server\/discovery\/token\/peer-address/, ['invite', 'join']],
   [/^src\/server\/(standalone|discovery\/(token|peer-list)|log\/directory-marks)/, ['serve']],
   [/^src\/(admin|auth|http|page|protocol|server)\//, SERVERS],

@@ -5,6 +5,7 @@
  * Sources: the names that mod_ssl, mod_tls, mod_gnutls and mod_authn_socache give to Apache's
  * mod_socache_memcache, and the default prefixes of H2O and nghttpx.
  */
+
 export const SECRET_PREFIXES: readonly string[] = [
   'mod_ssl-sess',
   'mod_tls-sess',

@@ -55,7 +55,11 @@ export function keysInScope({ lists, sparesSessions }: CacheScope): (key: string
 }
 
 /** How long this server has yet to wait before it may empty the cache again. */
-export function waitLeftMs(records: readonly Emptying[], server: string, timeMs: number): number {
+export function emptyingWaitMs(
+  records: readonly Emptying[],
+  server: string,
+  timeMs: number,
+): number {
   const last = records.find((record) => record.server === server)
   return last ? Math.max(0, last.atMs + last.waitMs - timeMs) : 0
 }

@@ -12,9 +12,9 @@ import type { ReplicaOptions } from '../replica/open.ts'
 import type { Administration } from '../service/administration.ts'
 import type { Admission } from '../service/admission.ts'
 import type { ClientGateway } from '../service/client-gateway.ts'
-import type { PortWatch } from '../service/port-watch.ts'
 import type { Reports } from '../service/reports.ts'
 import { sheddingOf } from '../standalone.ts'
+import type { PortWatch } from './port-watch.ts'
 
 export interface MemberOptions extends ServerOptions {
   readonly transport: PeerTransport

@@ -46,6 +46,9 @@ interface Entry {
   byVariable: Results
 }
 
+/** The defaults for which the changelog has a step. */
+const NEW_DEFAULTS: Record<string, unknown> = { '--no-possible-sessions': null }
+
 const CURRENT = { storeProgram, clientProgram }
 
 /** Parses a command line up to its action. @returns the option's value; undefined after an error. */
@@ -135,7 +138,9 @@ test.each([...new Set(entries.map(({ command }) => command))])(
     for (const entry of entries.filter(({ command }) => command === path)) {
       const { names, variable = '', byFlag, byVariable } = entry
       expect(byFlag, `${names}`).not.toEqual({})
-      expect(await resolved(CURRENT, entry, []), `${names}`).toEqual(entry.default)
+      const now = (value: unknown) =>
+        value === entry.default && `${names}` in NEW_DEFAULTS ? NEW_DEFAULTS[`${names}`] : value
+      expect(await resolved(CURRENT, entry, []), `${names}`).toEqual(now(entry.default))
       for (const [text, value] of Object.entries(byFlag)) {
         for (const name of names)
           expect(
@@ -147,7 +152,7 @@ test.each([...new Set(entries.map(({ command }) => command))])(
         expect(
           await resolved(CURRENT, entry, [], { [variable]: text }),
           `${variable}=${text}`,
-        ).toEqual(value)
+        ).toEqual(now(value))
     }
   },
 )

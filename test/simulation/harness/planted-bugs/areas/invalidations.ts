@@ -2,7 +2,7 @@
 import type { Bugs } from '../plant.ts'
 
 const MISSED = 'server/service/missed-invalidations.ts'
-const PORT = 'server/service/port-watch.ts'
+const PORT = 'server/lifecycle/port-watch.ts'
 const STAYS_REVOKED = 'a revoked role stays revoked'
 const HAS_CAUSE = 'no flush lacks a cause'
 const OUTAGES = ['applications', 'outage']

@@ -8,10 +8,10 @@
 import type { Timer } from '../../io/io.ts'
 import type { ServerCause } from '../../protocol/commands/empty-lines.ts'
 import { describeEmptying, hasDisposableCache } from '../keystore/emptying.ts'
-import type { Found } from '../lifecycle/member-state.ts'
+import type { Arrival } from '../log/fingerprint.ts'
 import { isMarkedStale, markStale, PORT_MARK } from '../log/stale-mark.ts'
 import type { ServerOptions } from '../options.ts'
-import type { ClientGateway } from './client-gateway.ts'
+import type { ClientGateway } from '../service/client-gateway.ts'
 
 /** How often a held port's record is renewed, and a failed change of the mark is repeated. */
 const BEAT_MS = 500
@@ -30,7 +30,8 @@ export interface PortHistory {
 
 export async function readPortHistory(
   options: ServerOptions,
-  { arrival, identity }: Pick<Found, 'arrival' | 'identity'>,
+  arrival: Arrival,
+  hasJoined: boolean,
 ): Promise<PortHistory> {
   const { io, directory, heldPort, hasLostData } = options
   const isStale =
@@ -39,7 +40,7 @@ export async function readPortHistory(
   const mayHaveRebooted = isStale === false && !options.standalone && !Number.isFinite(servedMs)
   const bootedMsAgo = mayHaveRebooted ? await heldPort?.bootedMsAgo() : undefined
   const bootedMs = io.clock.monotonicMs() - (bootedMsAgo ?? Number.POSITIVE_INFINITY)
-  const isJoining = options.token !== undefined && identity.clusterId === null
+  const isJoining = options.token !== undefined && !hasJoined
   const awaitedMs = isJoining && heldPort ? heldPort.inheritedMs : Number.POSITIVE_INFINITY
   // A clone's applications are as new as its machine.
   return { isStale: arrival.isElsewhere ? null : isStale, servedMs, bootedMs, awaitedMs }
