@@ -103,6 +103,7 @@ export function fetchBackup(
       const error = errorReplyOf(line)
       if (error?.kind === 'denied') return end(() => reject(deniedBy(where, line)))
       const length = /^BACKUP (\d+)$/.exec(line)?.[1]
+      if (error?.kind === 'unknownCommand') return fail('it does not support backups')
       if (length === undefined) return fail(error?.message ?? line)
       cancelAll(preparation)
       left = Number(length)

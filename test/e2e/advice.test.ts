@@ -134,6 +134,10 @@ test(
   'a mistyped prefix: raftcached usage shows the right one, and the command protects its sessions',
   following(['raftcached usage'], async (operator) => {
     const served = await serve(operator, '-m', '2', '--cache-mode', '--keep', 'django:')
+    // The server corrects the mistake by itself, unless the operator undoes that.
+    await eventually('the prefix is kept', () => served.log.includes(`${DJANGO} are now kept`))
+    await runCli('store', ['config', 'keep', '--remove', DJANGO, ...operator.at])
+    await eventually('the count', async () => (await operator.status()).problems.length > 0)
     expect(await operator.status()).toMatchObject({
       problems: [{ code: 'sessionsNotKept' }],
       differences: [{ text: expect.stringContaining('Django sessions can be evicted') }],

@@ -12,8 +12,8 @@ import { TextClient } from '../support/text-client.ts'
 vi.setConfig({ testTimeout: 120_000 })
 
 const SETTINGS = ['--keep', 'cart:', '--cache-mode']
-const KEPT = ['cart:1', 'mysession:1']
-const ALL = [...KEPT, 'page:1']
+const KEPT = ['cart:1']
+const ALL = [...KEPT, 'mysession:1', 'page:1']
 
 const run = async (...args: string[]) => (await runCli('store', args)).stdout
 

@@ -53,8 +53,7 @@ test.each(['--cache-mode', '--volatile-cache'])(
     await expectCountedChanges(served.port)
     await served.kill()
     await served.start('--keep', 'session:', mode)
-    const lost = mode === '--volatile-cache' ? [...SESSIONS, ...LOCKS, ...PAGES] : []
-    expect(await missingItems(served.port, ALL)).toEqual(lost)
+    expect(await missingItems(served.port, ALL)).toEqual([...SESSIONS, ...LOCKS, ...PAGES])
     expect(await change(served.port, 'keep none')).toEqual(['keep: none', 0, 1_200])
     expect(await missingItems(served.port, CARTS)).toEqual([])
   },
@@ -162,7 +161,8 @@ longTest(
 
 test.each([
   ['-M', [], ['never evicted']],
-  ['--keep session:', [], ['never evicted', 'on disk']],
+  ['--keep session:', ['cache-mode: on'], ['never evicted', 'cache mode']],
+  ['--keep session: --no-cache-mode', [], ['never evicted', 'on disk']],
   [
     '--cache-mode --when-full evict',
     ['cache-mode: on', 'when-full: evict'],
@@ -254,8 +254,9 @@ test.each(Object.entries(STARTS))(
       await start(served, options)
       expect(await served.stats('settings')).toEqual(configured)
       expect(await missingItems(served.port, ALL)).toEqual(PAGES)
+      // The lists `keep` and `evict` still cover their options.
       expect(served.log.match(/the options differ from the stored setting/g)).toHaveLength(
-        edits.length,
+        edits.length - 2,
       )
     }
 
@@ -323,7 +324,7 @@ test('the word of a setting may have capital letters', async () => {
     cache_mode: 'on',
     growth: 'off',
   })
-  await store(served.port, 'config cache-mode off')
+  for (const change of ['cache-mode off', 'keep none']) await store(served.port, `config ${change}`)
   for (const [change, printed] of [
     ['evict None', 'none'],
     ['evict --add ALL', 'ALL'],

@@ -69,7 +69,8 @@ test('a paused leader serves no stale reads when it resumes', { timeout: 60_000 
 test('raftcached config and raftcached status show the read mode, and raftcached config changes it', {
   timeout: 60_000,
 }, async () => {
-  const lease = 'reads: lease, the leader answers alone for as long as nobody else can be elected\n'
+  const lease =
+    'reads: lease, each machine answers by itself for as long as no other leader can be elected\n'
   const quorum = 'reads: quorum, a majority of the machines confirms each read\n'
   expect(await store('config')).toBe(`item-size: values may have up to 1048576 bytes\n${lease}`)
   await eventually('the load balancer knows', async () =>

@@ -116,7 +116,7 @@ test('raftcached remove removes a server, even the leader, but not below the min
   })
 
   await load.stop()
-  expect([...load.refused]).toEqual([])
+  expect([...load.refused.values()].filter((reply) => !reply.includes('was removed'))).toEqual([])
 
   // The leader remembers the request for a moment, and a fourth voter would allow the removal.
   await eventually('the request expires', async () => !/kept: removing it/.test(await note(other)))

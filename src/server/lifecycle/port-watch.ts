@@ -62,8 +62,8 @@ export class PortWatch {
   #timer: Timer | null = null
   #beatMs = 0
   #isOpen = false
-  /** Whether the held port may have a valid record. */
-  #hasRecord = true
+  /** What this process has last recorded at the held port. */
+  #recorded: 'served' | 'refusal' | null = null
 
   constructor(options: ServerOptions, history: PortHistory, gateway: ClientGateway) {
     this.#options = options
@@ -106,8 +106,9 @@ export class PortWatch {
     const { missed, replica } = this.#gateway
     const isStale = missed.isAny
     // The record stands in for the mark, which a stalled disk may not get.
-    if (isStale && this.#hasRecord) heldPort?.recordRefusal()
-    if (isStale) this.#hasRecord = false
+    if (isStale && this.#recorded !== 'refusal') heldPort?.recordRefusal()
+    if (isStale) this.#recorded = 'refusal'
+    else if (this.#recorded !== 'served' && this.#timer) this.#recordServed()
     if (isStale === this.#isStale || !this.#isOpen || this.#marking) return
     if (!isStale && this.#isStale === null && !this.#gateway.isWritable) return
     if (replica?.hasLostFiles || io.clock.monotonicMs() < this.#markAtMs) return
@@ -146,12 +147,16 @@ export class PortWatch {
   }
 
   #beat(): void {
-    const { io, heldPort } = this.#options
+    const { io } = this.#options
     if (hasOwnClients(this.#options) && this.#isLongAgo(this.#beatMs)) this.#resumed()
     this.#beatMs = io.clock.monotonicMs()
+    this.#recordServed()
+  }
+
+  #recordServed(): void {
     if (!this.#gateway.isWritable || this.#gateway.missed.isAny) return
-    heldPort?.recordServed()
-    this.#hasRecord = true
+    this.#options.heldPort?.recordServed()
+    this.#recorded = 'served'
   }
 
   /** This process has been frozen, so its clients may have given up on it. */

@@ -16,7 +16,7 @@ import {
   waitMsIn,
 } from '../../protocol/commands/empty-lines.ts'
 import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
-import { mayInvalidate } from '../../protocol/commands/refused-sets.ts'
+import { mayInvalidate, refusalIn } from '../../protocol/commands/refused-sets.ts'
 import { type CacheScope, describeEmptying, keysInScope } from '../keystore/emptying.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
@@ -92,7 +92,10 @@ export class MissedInvalidations {
     )
       keys.push(commands.toString('latin1', plain.keyStart, plain.keyEnd))
     if (keys.length > 0) return keys
-    return hasKey(commands, 0) ? [parseCommand(commands).key] : 'all'
+    if (!hasKey(commands, 0)) return 'all'
+    const { verb, key, options } = parseCommand(commands)
+    // A conditional delete releases a lock, which may have another holder.
+    return verb === 'delete' && options.has('compare') && !refusalIn(options) ? null : [key]
   }
 
   ended(invalidated: Invalidated, outcome: WriteOutcome): void {

@@ -178,7 +178,8 @@ test.each(ON_DISK)(
   async (mode) => {
     const limits = { memoryBytes: MIB, diskReserveBytes: null }
     const run = await startVolatile(1, { limits, segmentBytes: 100_000 })
-    const restart = () => run.restart({ ...mode, isCacheMode: true, whenFull: 'evict' })
+    // In cache mode, the restart would empty a cache on disk.
+    const restart = () => run.restart({ ...mode, isCacheMode: mode.isVolatile, whenFull: 'evict' })
     const { store, found, crawl } = siteOf(run.scenario, run.server)
     await restart()
     await crawl('a', 800)

@@ -129,6 +129,7 @@ export class FlushCauses {
     const hasMark = nowMs - observed.missedMs < MARK_MS
     if (hasMark || (isClosed && !peerList && observed.servedMs !== null))
       observed.troubledMs = nowMs
+    if (isClosed && observed.servedMs !== null) observed.servedMs = NEVER // its record is gone
     observed.ledMs =
       isClosed || hasMark ? NEVER : Math.min(observed.ledMs, observed.servedMs ?? NEVER)
     observed.epoch = host.epoch

@@ -205,6 +205,8 @@ export function snapshotLimitsIn(
   const limits: LimitName[] = []
   for (const [at, line] of lines.entries()) {
     if (line === wantedLines[at]) continue
+    // The hidden write was not applied, so the `incr` after it finds nothing.
+    if (line === 'NOT_FOUND' && limits.includes('write hidden by a snapshot')) continue
     if (line === SKIPPED_READ && wantedLines[at + 1] === 'STORED')
       limits.push('read skipped by a snapshot')
     else if (HIDDEN_WRITE.test(line) && wasLeader) limits.push('write hidden by a snapshot')
