@@ -78,6 +78,7 @@ describe('bash', () => {
       'reads',
       'cache-mode',
       'when-full',
+      'persist-sessions',
       'growth',
       'evict',
       'keep',

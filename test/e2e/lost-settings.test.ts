@@ -5,7 +5,7 @@ import { runCli, tryCli } from '../support/run-cli.ts'
 
 test('a start and a command name the prefix that they stop keeping', async () => {
   const served = await prepareStandalone()
-  await served.start('--keep', 'a:')
+  await served.start('--keep', 'a:', '--no-cache-mode')
   expect(served.log).toContain('removes the kept keys too')
   await served.kill()
   await served.start('--keep', 'b:')

@@ -9,7 +9,7 @@ test('the status says what the next start removes', async () => {
   onTestFinished(() => served.stop())
   const run = async (...args: string[]) =>
     (await runCli('store', [...args, '--server', served.address])).stdout
-  const flags = ['--volatile-cache', '--keep', 'session:', '--evict', 'page:']
+  const flags = ['--volatile-cache', '--keep', 'session:', '--evict', 'page:', '--no-cache-mode']
   const restart = async () => {
     await served.kill('SIGTERM')
     await served.start(...flags)

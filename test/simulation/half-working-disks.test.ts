@@ -19,14 +19,17 @@ const SESSION = 'VALUE session:1 0 5\r\nalice\r\nEND\r\n'
 /** The reserve is 2 MiB, and its file 64 KiB. */
 const LIMITS = { memoryBytes: 64 * MIB, diskReserveBytes: null }
 
-/** A server or a cluster with a page and a session, whose reserve files have been written. */
+/**
+ * A server or a cluster with a page and a session, whose reserve files have been written.
+ * Cache mode is off, so that only the rules for disks remove cached items.
+ */
 async function started(serverCount: 1 | 3, diskBytes = Number.POSITIVE_INFINITY) {
   const logs: string[] = []
   const prepare = ({ servers, world }: SmallCluster) => {
     world.onTrace = (line) => /^\S+ s\d +(write|datasync) /.test(line.trim()) || logs.push(line)
     for (const server of servers) {
       server.host.disk.diskBytes = diskBytes
-      const standalone = { evicts: true, keep: ['session:'] }
+      const standalone = { evicts: true, keep: ['session:'], isCacheMode: false }
       if (serverCount === 1)
         server.overrides = { standalone, balancers: [], timing: STANDALONE_TIMING }
     }
@@ -36,6 +39,7 @@ async function started(serverCount: 1 | 3, diskBytes = Number.POSITIVE_INFINITY)
     await cluster.settle()
     await configure(cluster, 'eviction keep session:')
     await configure(cluster, 'eviction evict all')
+    await configure(cluster, 'cache-mode off')
   }
   await cluster.pass(6_000)
   /** Asks a follower, if there is one. */

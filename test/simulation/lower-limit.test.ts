@@ -17,7 +17,8 @@ async function filled(segmentBytes: number) {
   const cluster = new SmallCluster(() => {}, { segmentBytes }, 1, 1, 1)
   const [server] = cluster.servers as [ServerProcess]
   const restart = async (limitMib: number, settings: Partial<StartOptions> = {}) => {
-    const standalone = { evicts: true, keep: ['session:'], ...settings }
+    // In cache mode, each of these restarts would empty the cache.
+    const standalone = { evicts: true, keep: ['session:'], isCacheMode: false, ...settings }
     const limits = { memoryBytes: limitMib * MIB, diskReserveBytes: 0 }
     server.overrides = { standalone, limits, balancers: [], timing: STANDALONE_TIMING }
     server.kill(10)

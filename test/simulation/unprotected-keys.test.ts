@@ -107,12 +107,15 @@ test('reports sessions in a volatile cache, also after a flush, until a restart 
   expect(log).toHaveLength(1)
 })
 
-test('reports the logout index that a restart has taken from a kept session', async () => {
+test('keeps the logout index of a kept session, and reports it once the operator removes it', async () => {
   const { cluster, ask, restart } = await startVolatile()
   const lists = { keep: ['session:', '.session.'] }
   await restart(lists)
   expect(await ask(set(`.session.${'5d'.repeat(16)}`, 'alice'))).toBe('STORED')
   await restart(lists)
+  await cluster.pass(1_000)
+  expect(cluster.leader?.replica?.raft.config.eviction?.keep).toContain('.saml.LogoutStore.')
+  await configure(cluster, 'eviction remove keep .saml.LogoutStore.')
   await cluster.pass(1_000)
   const { differences, page } = await watch(cluster).look()
   expect(differences[0]?.text).toContain('a logout can leave the user logged in')

@@ -266,6 +266,7 @@ describe.each(['server', 'proxy'])('at the %s', (where) => {
     const before = await connections()
     other.send(noreply(set('session:other', 'v')))
     await cluster.pass(10)
+    cluster.network.splitRatio = 0 // a reset discards the part that the server has not read
     const client = connect()
     const deletes = names.map((key) => `delete ${key}\r\n`).join('')
     client.send(`${set('session:new', 'v')}${obstacle}${deletes}set incomplete 0 0 5\r\nv`)

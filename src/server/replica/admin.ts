@@ -188,8 +188,8 @@ export class Admin {
     )
   }
 
-  /** Like `changeEviction`, for the lists that known-sessions.ts has chosen. They change no mode. */
-  keepKnownSessions(lists: EvictionLists): Changed {
+  /** Like `changeEviction`, but it changes no mode, and records no choice of an operator. */
+  changeListsAlone(lists: Partial<EvictionLists>): Changed {
     const { clocks } = this.#options
     return this.#changeLists((config) => ({
       ...config,

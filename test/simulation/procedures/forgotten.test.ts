@@ -5,12 +5,13 @@ import { PROCEDURE_SCENARIOS } from '../harness/procedures/scenarios.ts'
 import { sweepPointsOf } from '../harness/procedures/sweep.ts'
 import { ProcedureTrial } from '../harness/procedures/trial.ts'
 
-async function interrupted(kind: string, call: RegExp) {
+async function interrupted(kind: 'kill' | 'reboot', call: RegExp) {
   const points = await sweepPointsOf('takeover')
   const trial = await ProcedureTrial.begin(new World(1), PROCEDURE_SCENARIOS.takeover)
-  const interruption = points.findLast((point) => point.kind === kind && call.test(point.text))
-  expect((await trial.attempt({ interruption })).end).toBe(kind)
-  return { trial, failures: points.filter((point) => point.kind === 'failure') }
+  const failures = points.filter((point) => point.kind === 'failure') // one at every call
+  const point = failures.findLast(({ text }) => call.test(text)) ?? expect.unreachable()
+  expect((await trial.attempt({ interruption: { ...point, kind } })).end).toBe(kind)
+  return { trial, failures }
 }
 
 test('a rerun that fails leaves the working server alone', async () => {

@@ -125,21 +125,18 @@ test('a member whose clients use only kept keys delays no commit', async () => {
   expect(leader.replica?.raft.delayedCommitCount).toBe(0)
 })
 
-test.each([
-  [{ cacheMode: true }, 'cachedHits'],
-  [{ persistSessions: true }, 'none'],
-])('peers with %o found a cluster whose leases serve %s', async (flags, scope) => {
+test('peers in cache mode found a cluster without leases', async () => {
   const { world, network } = new SmallCluster(() => {}, {}, 1, 1, 0, { balancerCount: 0 })
   const names = ['m1', 'm2', 'm3']
   const machines = names.map((name) => {
     const machine = new Machine(world, network, name, [], SETTINGS, () => {})
-    machine.startOptions = startOptionsOf({ keep: ['session'], ...flags })
+    machine.startOptions = startOptionsOf({ keep: ['session'], cacheMode: true })
     machine.peerList = { names, key: 'key 1' }
     machine.startAfter(0)
     return machine
   })
   await world.runFor(12_000)
-  expect(machines.map(({ replica }) => replica?.raft.leaseScope)).toEqual([scope, scope, scope])
+  expect(machines.map(({ replica }) => replica?.raft.leaseScope)).toEqual(['none', 'none', 'none'])
 })
 
 test('shards refuse cache-lease', async () => {

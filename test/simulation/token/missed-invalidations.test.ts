@@ -9,7 +9,12 @@ import type { HeldPort } from '../../../src/server/options.ts'
 import { ClientState, waiterOf } from '../../../src/server/requests/writes.ts'
 import { whenReadable, writeInTurn } from '../../../src/server/service/client-store.ts'
 import { keys, started, store } from '../harness/clusters/cache-mode.ts'
-import { DATA, REQUEST_TIMEOUT_MS, type ServerProcess } from '../harness/clusters/processes.ts'
+import {
+  DATA,
+  PEER_PORT,
+  REQUEST_TIMEOUT_MS,
+  type ServerProcess,
+} from '../harness/clusters/processes.ts'
 import type { SmallCluster } from '../harness/clusters/small-cluster.ts'
 import type { Machine } from '../harness/clusters/token-machine.ts'
 import { set } from '../harness/clusters/with-proxy.ts'
@@ -88,15 +93,17 @@ test('an outage lasts until a leader has committed', async () => {
   await cluster.ask(set('role', 'admin'), first)
   await cluster.pass(500)
   for (const server of cluster.servers) server.kill(LONG_MS)
+  // The others hear the next leader's heartbeats, but get none of its entries.
+  for (const link of bothWays(cluster.servers, cluster.servers))
+    cluster.network.portFaults.set(`${link}:${PEER_PORT}`, 'refused')
   await cluster.pass(100)
   await cluster.world.runFor(20_000, () => cluster.leader !== null)
-  // The others hear this leader's heartbeats, but get none of its entries.
   const leader = cluster.leader as ServerProcess
   const others = cluster.servers.filter((server) => server !== leader)
   const hasLeader = ({ replica }: ServerProcess): boolean => Boolean(replica?.raft.leaderId)
   await cluster.world.runFor(1_000, () => others.some(hasLeader))
-  await cluster.pass(0.01)
   leader.retire()
+  cluster.network.portFaults.clear()
   expect(others.map(({ replica }) => replica?.raft.log.last.term)).not.toContain(
     others.find(hasLeader)?.replica?.raft.term,
   )

@@ -159,7 +159,7 @@ test.each([
       () => world.between(0.02, 0.3),
     )
   }
-  await cluster.pass(20)
+  await cluster.pass(80) // until the batching delays have adapted to the load
   const { messageCount, syncCount, replyCount } = site
   await cluster.pass(30)
   const replies = site.replyCount - replyCount

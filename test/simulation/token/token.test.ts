@@ -80,6 +80,7 @@ test.each([
   const { cluster, machines } = site
   const first = machines[0] as Machine
   for (let at = 0; at < 60; at++) await cluster.ask(set(`page${at}`, 'p'.repeat(100_000)), first)
+  first.replica?.keystore.begin() // the joiner gets a snapshot
   await cluster.pass(2_000)
   site.prepare = ({ host }) => {
     if (availableBytes) host.disk.availableBytes = availableBytes

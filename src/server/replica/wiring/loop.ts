@@ -224,7 +224,7 @@ function createLoop(
       raft: core.raft,
       state: core.state,
       limits: writes.proposer,
-      keep: (lists) => admin.keepKnownSessions(lists),
+      keep: (lists) => admin.changeListsAlone(lists),
     }),
     maintenance: upkeep.maintenance,
     roleChanges,

@@ -98,7 +98,8 @@ export class EvictionChanges {
     const isDone = this.#servers.some(({ replica }) => {
       // Cache mode refuses to turn eviction off.
       if (replica?.raft.config.cacheMode && lists.evict.length === 0) return true
-      const { isDone, isRefused } = replica?.admin.changeEviction(lists) ?? {}
+      // The plan decides on cache mode, by which the clients judge a flush.
+      const { isDone, isRefused } = replica?.admin.changeListsAlone(lists) ?? {}
       // Beside an older member, the new form is refused.
       const isNew = lists.keepId?.includes(NEW_FORM)
       return isDone || (isRefused && isNew && !replica?.raft.config.shard?.index)

@@ -69,7 +69,7 @@ export class HolderRun {
     for (const request of ['eviction keep session:', 'eviction evict all'])
       await configure(cluster, request)
     await configure(cluster, `read-mode ${readModeOf(this.#plan)}`)
-    if (features.includes('cache mode')) await configure(cluster, 'cache-mode on')
+    await configure(cluster, `cache-mode ${features.includes('cache mode') ? 'on' : 'off'}`)
     const { host: slow } = world.pick(servers.filter(({ isLeader }) => !isLeader))
     if (features.includes('slow hardware')) slow.syncDelayMs = slow.usualSyncDelayMs = SLOW_SYNC_MS
 
