@@ -244,7 +244,7 @@ test('-d starts it in the background from a memcached.conf, with -s, -u, -P and 
 
 test('its directory grows into a replicated cluster, and then cannot be served alone', async () => {
   await served.start('--keep', 'session:')
-  await set('before', 'alone')
+  await set('session:before', 'alone')
   await served.kill('SIGTERM')
 
   const cluster = await TestCluster.prepare(3)
@@ -267,7 +267,7 @@ test('its directory grows into a replicated cluster, and then cannot be served a
   const { cport } = await cluster.leader()
   await eventually(
     'the first item, elsewhere',
-    async () => (await get('before', cport)) === 'alone',
+    async () => (await get('session:before', cport)) === 'alone',
   )
   expect(await get('after', cport)).toBe('replicated')
   const { stdout } = await runCli('store', ['config', '--server', `127.0.0.1:${cport}`])

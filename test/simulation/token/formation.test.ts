@@ -14,6 +14,6 @@ test.each<Action>(['renumbering', 'lost disk', 'lost majority', 'moved disks'])(
 )
 
 test('the advice after a disk is lost during the formation leads to a cluster', async () => {
-  const { violation, limits } = await simulate(2712)
+  const { violation, limits } = await simulate(4184)
   expect([violation, [...limits]]).toEqual([null, ['disk lost during a formation']])
 })
