@@ -57,7 +57,7 @@ export const INVALIDATION_BUGS: Bugs = {
     what: 'a restart at a held port empties the cache',
     plan: ['token', 'applications', 'held port', 'planned restarts'],
     trips: HAS_CAUSE,
-    edit: [PORT, 'heldPort?.recordServed()', ''],
+    edit: [PORT, 'this.#options.heldPort?.recordServed()', ''],
   },
   'rollout-empties-cache': {
     what: 'the restart of a listed peer empties the cache',
@@ -85,7 +85,7 @@ export const INVALIDATION_BUGS: Bugs = {
     what: 'a restart forgets that writes have failed',
     plan: ['formation', 'outage'],
     trips: STAYS_REVOKED,
-    edit: [PORT, "return isStale && 'refused'", 'return null'],
+    edit: [PORT, "if (isStale) return 'refused'", 'if (isStale) return null'],
   },
   'refused-key-empties-cache': {
     what: 'the eviction of a refused key removes the whole cache',
