@@ -21,7 +21,7 @@ import { Keys } from './failover/keys.ts'
 import { MACHINES_MAX, startRaftcached } from './failover/raftcached.ts'
 import { SYSTEMS, type SystemName } from './failover/system.ts'
 import { FAULTS, type Failure, type Fault, type Result, runTrial } from './failover/trial.ts'
-import { parseSomeOf, parseTime } from './flags.ts'
+import { parseSomeOf, parseTime, parseTimes } from './flags.ts'
 import { say } from './measure.ts'
 import { canCreateNamespaces, isInNewNamespace, rerunInNewNamespace } from './namespace.ts'
 import { delayPeerLinks } from './pages/wire.ts'
@@ -120,10 +120,6 @@ async function compareSystems(): Promise<void> {
   say('The last column counts the trials before which a survivor had backed off.\n')
   say(markdownTable([TITLES, ...rows]))
   say(`\nNone of ${keptCount} acknowledged kept keys was lost.`)
-}
-
-function parseTimes(list: string): number[] {
-  return list.split(',').map(parseTime)
 }
 
 function chosenFailures(): Failure[] {

@@ -17,3 +17,7 @@ export function parseTime(text: string): number {
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text)
   throw new InvalidArgumentError('Expected a number such as 0.2.')
 }
+
+export function parseTimes(list: string): number[] {
+  return list.split(',').map(parseTime)
+}

@@ -13,7 +13,7 @@ import { placeOf } from '../test/support/other-build.ts'
 import { makeDirectory } from '../test/support/processes.ts'
 import { slowSyncEnvironment } from './cache/slow-sync.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
-import { parseSomeOf, parseTime } from './flags.ts'
+import { parseSomeOf, parseTime, parseTimes } from './flags.ts'
 import { say } from './measure.ts'
 import { isInNewNamespace, rerunInNewNamespace } from './namespace.ts'
 import { drawPages } from './pages/chart.ts'
@@ -109,8 +109,4 @@ function parseMembers(text: string): number {
   const count = parseCount(text)
   if (count >= 3) return count
   throw new InvalidArgumentError('Expected at least 3.')
-}
-
-function parseTimes(list: string): number[] {
-  return list.split(',').map(parseTime)
 }
