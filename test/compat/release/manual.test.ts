@@ -10,9 +10,25 @@ import { runScript, SCRIPT_MS } from './run-script.ts'
 
 const PARTS = ['dedicated-cluster', 'shards-with-users', 'single-server', 'token-cluster']
 
+/** The output for which the changelog has a step, as it was and as it is. */
+const CHANGES: readonly (readonly [string, string])[] = [
+  [
+    'the leader answers alone for as long as nobody else can be elected',
+    'each machine answers by itself for as long as no other leader can be elected',
+  ],
+  // The first kept entry turns cache mode on.
+  ['"except":[]},"durable"', '"except":[]},"cacheMode"'],
+  ['the kept keys too:\nOK\n', 'the kept keys too:\nOK\nVALUE session:back 0 3\nbob\n'],
+]
+
+function expectedOf(part: string): string {
+  const released = readRelease(`manual/${part}.txt`)
+  return CHANGES.reduce((text, [before, after]) => text.replaceAll(before, after), released)
+}
+
 describe.skipIf(!canRunPages())('the newest release', { timeout: 2 * SCRIPT_MS }, () => {
   test.each(PARTS)('the commands and programs of %s print what they printed', async (part) => {
-    expect(await runScript('manual/commands.sh', part)).toBe(readRelease(`manual/${part}.txt`))
+    expect(await runScript('manual/commands.sh', part)).toBe(expectedOf(part))
   })
 
   test('its options, metrics, statistics and fields still exist', async () => {
