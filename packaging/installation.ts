@@ -3,7 +3,7 @@ import fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { manualPage } from './manual-page.ts'
 import { run } from './run.ts'
-import type { Runtime } from './runtime.ts'
+import { licenseOf, type Runtime } from './runtime.ts'
 
 export const NODE = 'libexec/node'
 export const LICENSES = 'THIRD-PARTY-LICENSES'
@@ -22,7 +22,7 @@ export function pathsIn(root: string): string[] {
 export async function assemble(root: string, runtime: Runtime): Promise<void> {
   unpackNpmPackage(root)
   const licenses = moduleLicenses(root)
-  licenses.unshift([`Node.js ${runtime.version}`, runtime.license])
+  licenses.unshift([`Node.js ${runtime.version}`, licenseOf(runtime)])
   writeFile(join(root, LICENSES), licenses.map(([name, text]) => `${name}\n\n${text}`).join('\n\n'))
 
   const command = join(root, 'bin', 'raftcached')

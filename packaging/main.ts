@@ -7,14 +7,15 @@ import { VERSION } from '../bin/lib/environment.ts'
 import { buildDeb } from './deb.ts'
 import { assemble } from './installation.ts'
 import { run } from './run.ts'
-import { examineRuntime, supportWarning } from './runtime.ts'
+import { assertLicensed, examineRuntime, supportWarning } from './runtime.ts'
 
 const program = new Command('npm run package --')
   .description('Builds a tarball and a .deb that contain Node.js.')
   .option('--out <dir>', 'where to put the files', 'packages')
   .option('--node <path>', 'the Node.js to include', process.execPath)
+  .option('--release', 'fail unless the packages may be published')
   .parse()
-const flags = program.opts<{ out: string; node: string }>()
+const flags = program.opts<{ out: string; node: string; release?: boolean }>()
 const out = resolve(flags.out)
 if (process.platform !== 'linux') program.error('packages are for Linux, and must be built there')
 
@@ -22,6 +23,7 @@ process.umask(0o022)
 const directory = mkdtempSync(join(tmpdir(), 'raftcached-package-'))
 try {
   const runtime = examineRuntime(flags.node)
+  if (flags.release) assertLicensed(runtime)
   const warning = supportWarning(runtime.version, new Date())
   if (warning) console.error(`warning: ${warning}`)
   mkdirSync(out, { recursive: true })

@@ -6,7 +6,8 @@ import { run } from './run.ts'
 export interface Runtime {
   readonly path: string
   readonly version: string
-  readonly license: string
+  /** null if this Node.js was installed without that file. */
+  readonly license: string | null
   /** The Debian packages that the runtime needs, apart from the C library. */
   readonly dependencies: readonly string[]
 }
@@ -29,8 +30,16 @@ export function examineRuntime(given: string): Runtime {
   const dependencies = dependenciesIn(path, run('ldd', path))
   const places = ['LICENSE', 'share/doc/nodejs/LICENSE', 'share/doc/node/LICENSE']
   const license = places.map((place) => join(path, '..', '..', place)).find(fs.existsSync)
-  if (license === undefined) throw new Error(`${path} comes without its LICENSE file: ${ADVICE}`)
-  return { path, version, dependencies, license: fs.readFileSync(license, 'utf8') }
+  return { path, version, dependencies, license: license ? fs.readFileSync(license, 'utf8') : null }
+}
+
+/** Whoever passes a package on must include the text. */
+export function assertLicensed({ path, license }: Runtime): void {
+  if (license === null) throw new Error(`${path} comes without its LICENSE file: ${ADVICE}`)
+}
+
+export function licenseOf({ version, license }: Runtime): string {
+  return license ?? `See https://github.com/nodejs/node/blob/v${version}/LICENSE\n`
 }
 
 function versionOf(path: string): string {

@@ -25,7 +25,7 @@ jobs:
       - name: Compare the tag with the version
         run: test "$GITHUB_REF_NAME" = "v$(node -p "require('./package.json').version")"
       - run: npm ci
-      - run: npm run package
+      - run: npm run package -- --release
         env:
           # Ubuntu's default is zstd, which Debian 11 cannot unpack.
           DPKG_DEB_COMPRESSOR_TYPE: xz

@@ -1,7 +1,13 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { dependenciesIn, examineRuntime, supportWarning } from '../../packaging/runtime.ts'
+import {
+  assertLicensed,
+  dependenciesIn,
+  examineRuntime,
+  licenseOf,
+  supportWarning,
+} from '../../packaging/runtime.ts'
 
 const ldd = (...names: string[]) =>
   ['\tlinux-vdso.so.1 (0x1)', ...names.map((name) => `\t${name} => /lib/${name} (0x2)`)].join('\n')
@@ -27,6 +33,13 @@ test.each([
   ['/bin/echo', 'is not Node.js 26 or later'],
 ])('--node %s is refused', (path, message) => {
   expect(() => examineRuntime(path)).toThrow(message)
+})
+
+test('only a release needs the text of the license', () => {
+  const runtime = { path: '/usr/bin/node', version: '26.4.0', dependencies: [], license: null }
+  expect(licenseOf(runtime)).toContain('v26.4.0/LICENSE')
+  expect(() => assertLicensed(runtime)).toThrow('comes without its LICENSE file')
+  assertLicensed({ ...runtime, license: 'text' })
 })
 
 test('a Node.js without security fixes gets a warning', () => {
