@@ -206,7 +206,7 @@ function coveredBy(cover: PrefixList, list: PrefixList): PrefixList {
 
 // ---------------------------------------------------------------- durability
 
-function restart(server: StoreFacts, { problems }: Overview): ViewTopic | null {
+function restart(server: StoreFacts, { problems, singleServer }: Overview): ViewTopic | null {
   const { cache, cacheBytes, isVolatilePending, prefixes } = server
   const has = (wanted: string) => problems.some(({ code }) => code === wanted)
   const loses = (what: string, note: string) => topic('Restart', `loses ${what}`, note)
@@ -220,7 +220,10 @@ function restart(server: StoreFacts, { problems }: Overview): ViewTopic | null {
     return loses(`the cache${size}`, 'the next start makes it volatile; kept items survive')
   if (cache === 'persistSessions') return loses('the cache', SESSIONS_PERSIST)
   if (cache === 'cacheMode' && prefixes && hasDeclaredCache(prefixes))
-    return loses('no kept item', 'a stop, a reboot or an outage empties the cache')
+    return loses(
+      'no kept item',
+      `${singleServer ? 'a stop or a reboot' : 'an outage'} empties the cache`,
+    )
   if (cache === 'cacheMode')
     return loses('nothing', 'a crash may lose the items cached just before it')
   if (cache !== 'volatile') return loses('nothing', 'all items also survive a crash')

@@ -80,10 +80,10 @@ export function withEmptying(
 /** @param who Names the server that has asked. */
 export function describeEmptying(cause: Emptying['cause'], who: string): string {
   const why = {
-    outage: 'the cluster had no leader for longer than the request timeout',
+    outage: 'the servers had stopped, or had no leader for longer than the request timeout',
     closed: `the port of ${who} was closed`,
     silent: `${who} did not answer for longer than the request timeout`,
-    refused: `${who} has refused writes, and does not know all of their keys`,
+    refused: `${who} has missed writes, and does not know all of their keys`,
   }[cause]
   return `because ${why}, so cached keys may have been outdated; kept keys stay`
 }

@@ -135,7 +135,7 @@ test.each([
 
 test.each([
   [/^loses nothing,all items also survive/, seen()],
-  [/^loses no kept item,a stop, a reboot or an outage empties/, seen({ cache_mode: 'on' })],
+  [/^loses no kept item,a stop or a reboot empties/, seen({ cache_mode: 'on' })],
   [
     /^loses the cache \(20M\), with the sessions/,
     seen(
