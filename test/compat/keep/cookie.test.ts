@@ -178,10 +178,14 @@ describe.skipIf(!isInstalled)('the cookie', () => {
   })
 
   // The key is the MD5 digest of `hordehht_` and the ID, and each key of the cache is such a digest, too.
-  test('proposes nothing for Horde with the extension memcache', SLOW, async () => {
+  test('recognizes nothing of Horde with the extension memcache', SLOW, async () => {
     const store = await startStandalone(...FLAGS)
     const alice = await logIn(await startHorde('memcache', store.port), 'alice')
     const value = alice.cookies.get('Horde') ?? ''
-    expect(check(store, value)).toMatchObject({ isKept: false, commands: [] })
+    const { isKept, output } = check(store, value)
+    expect(isKept).toBe(false)
+    // The scan follows, whose proposal depends on what the operator knows.
+    expect(output).toContain('only if you know that all of them are sessions')
+    expect(output).not.toContain('To keep the recognized keys')
   })
 })
