@@ -25,6 +25,8 @@ class Observed {
   /** When it last had a removal to make. */
   missedMs = NEVER
   troubledMs = NEVER
+  /** The term that it won after an outage, until it has applied an entry of that or a later term. */
+  outageTerm: number | null = null
   epoch = 0
   bootCount = 0
   records: readonly Emptying[] | undefined
@@ -78,7 +80,7 @@ export class FlushCauses {
       const mayRepeatFlush = cause === 'refused' && this.#plan.actions.includes('flush')
       const hasCause = asker
         ? mayRepeatFlush || this.#isTroubled(asker)
-        : this.#outageTerms.has(machine.group)
+        : this.#outageTerms.has(machine.group) || observed.outageTerm !== null
       this.#judge(cause, asker?.host.name ?? 'the cluster', hasCause)
     }
   }
@@ -88,15 +90,24 @@ export class FlushCauses {
     if (!hasCause) this.#driver.failLater('no flush lacks a cause', `${who}: ${cause}`)
   }
 
-  #observeElection({ replica, group, isLeader }: Machine): void {
-    if (!replica || !isLeader) return
+  #observeElection(candidate: Machine): void {
+    const { replica, group, isLeader } = candidate
+    if (!replica) return
     const { raft, machine } = replica
+    const observed = this.#of(candidate)
+    // A paused leader, or a copy that leads alone, may apply its flush after the others have moved on.
+    const { outageTerm } = observed
+    if (outageTerm !== null && (raft.log.termAt(machine.appliedIndex) ?? 0) >= outageTerm)
+      observed.outageTerm = null
+    if (!isLeader) return
     if (!raft.knowsCommitIndex) {
       const lacksLeader = (id: string): boolean => {
         const voter = this.#withId(id)
         return voter !== undefined && this.#isLongAgo(this.#of(voter).ledMs)
       }
-      if (isQuorum(raft.config, lacksLeader)) this.#outageTerms.set(group, raft.term)
+      if (!isQuorum(raft.config, lacksLeader)) return
+      this.#outageTerms.set(group, raft.term)
+      observed.outageTerm = raft.term
     } else if (
       raft.term >= (this.#outageTerms.get(group) ?? 0) &&
       raft.log.termAt(machine.appliedIndex) === raft.term

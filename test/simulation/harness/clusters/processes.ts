@@ -262,6 +262,11 @@ export class ServerProcess extends Process {
     return server?.isListening && !server.isStopped ? server.gateway : null
   }
 
+  /** The client port closes at some moment of the stop. */
+  get isStopping(): boolean {
+    return this.#created?.isStopped === true
+  }
+
   get isListening(): boolean {
     return this.gateway !== null
   }

@@ -137,6 +137,8 @@ export class Applications {
       return void this.#missed.delete(revocation)
     // The requests that have waited for a frozen process may precede its look at the clock.
     if (machine.host.isPaused) return
+    // The whole stop counts as a closed port, although a new connection may still be served.
+    if (machine.isStopping) return
     const onReply = (reply: string): void => {
       if (reply.includes('admin') && !this.#isForgotten(revocation))
         driver.failLater('a revoked role stays revoked', `${key} at ${machine.host.name}`)
