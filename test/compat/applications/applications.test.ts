@@ -69,8 +69,11 @@ function defineTests() {
     const site = new Site(mkdtempSync(join(directory, 'site-')), STOCK)
     onTestFinished(() => site.stop(), FILE_SYSTEMS_MS)
     await site.start(image)
+    // The takeover must find their sessions, because such a pause empties the cache.
+    const applications = [MEDIAWIKI, SIMPLESAMLPHP]
+    for (const application of applications) await application.logIn(site.newBrowser())
     await site.front.run('raftcached takeover --yes')
-    for (const application of [MEDIAWIKI, SIMPLESAMLPHP]) {
+    for (const application of applications) {
       expect.soft(await outlastsPause(site, application), application.name).toBe(false)
       addOurSettings(site.front, application)
       await site.front.run('systemctl restart apache2')
