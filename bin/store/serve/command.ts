@@ -132,6 +132,7 @@ async function serve(
   const publishPid = (): void => {
     if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
   }
+  const heldPort = areSocketsKept ? startWatch?.port : undefined
   let restart: Restart | undefined
   const { server, httpPort: port } = await runServer(
     path === null ? flags : { hport: 0, ...flags },
@@ -149,7 +150,7 @@ async function serve(
         beforeOpen: () =>
           assertFree(hport ? [...ownAddresses, { host: hip, port: hport }] : ownAddresses, ownPath),
         areSocketsKept,
-        heldPort: areSocketsKept ? startWatch?.port : undefined,
+        heldPort,
         hasLostData: Boolean(startedEmptyIn?.()),
         backlog: flags.listenBacklog,
         idleTimeoutMs: 1_000 * idleTimeoutS(flags),
@@ -180,6 +181,7 @@ async function serve(
           logger,
           onWaiting,
           onLate,
+          heldPort,
           ...start,
         })
         return { ...found, preloaded }

@@ -10,6 +10,7 @@ import { retryJoinCheck } from '../../../src/server/discovery/token/await-admiss
 import type { OwnAddressOptions } from '../../../src/server/discovery/token/own-address.ts'
 import { assertAdvertisable } from '../../../src/server/discovery/token/peer-address.ts'
 import { identityIn } from '../../../src/server/log/identity.ts'
+import type { ServerOptions } from '../../../src/server/options.ts'
 import type { ServerRole } from '../../../src/server/start.ts'
 import { listedRole, peerRole, standaloneRole, startOptionsOf } from '../../../src/server/start.ts'
 import { readTokenFile } from '../../lib/credentials/key-file.ts'
@@ -122,6 +123,7 @@ interface Wait extends Start {
   readonly onWaiting: (why: string) => void
   /** Called if a new member still waits after a few seconds. */
   readonly onLate: () => void
+  readonly heldPort: ServerOptions['heldPort']
 }
 
 /**

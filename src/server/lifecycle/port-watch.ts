@@ -34,14 +34,18 @@ export async function readPortHistory(
   hasJoined: boolean,
 ): Promise<PortHistory> {
   const { io, directory, heldPort, hasLostData } = options
-  const isStale =
-    (await isMarkedStale(io.disk, directory, PORT_MARK)) ?? (hasLostData ? false : null)
-  const servedMs = io.clock.monotonicMs() - (heldPort?.servedMsAgo() ?? Number.POSITIVE_INFINITY)
+  const mark = await isMarkedStale(io.disk, directory, PORT_MARK)
+  const isStale = mark ?? (hasLostData ? false : null)
+  // Without data, the record may only say when the wait for admission began.
+  const servedMsAgo = mark === null && hasLostData ? undefined : heldPort?.servedMsAgo()
+  const servedMs = io.clock.monotonicMs() - (servedMsAgo ?? Number.POSITIVE_INFINITY)
   const mayHaveRebooted = isStale === false && !options.standalone && !Number.isFinite(servedMs)
   const bootedMsAgo = mayHaveRebooted ? await heldPort?.bootedMsAgo() : undefined
   const bootedMs = io.clock.monotonicMs() - (bootedMsAgo ?? Number.POSITIVE_INFINITY)
   const isJoining = options.token !== undefined && !hasJoined
-  const awaitedMs = isJoining && heldPort ? heldPort.inheritedMs : Number.POSITIVE_INFINITY
+  const recordedMs = Number.isFinite(servedMs) ? servedMs : Number.POSITIVE_INFINITY
+  const awaitedMs =
+    isJoining && heldPort ? Math.min(heldPort.inheritedMs, recordedMs) : Number.POSITIVE_INFINITY
   // A clone's applications are as new as its machine.
   return { isStale: arrival.isElsewhere ? null : isStale, servedMs, bootedMs, awaitedMs }
 }

@@ -1,6 +1,7 @@
 /** Makes a server without data wait until its token cluster would admit it, because it could serve nothing. */
 import { asError, sleep } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
+import type { HeldPort } from '../../options.ts'
 import { SettingError } from '../../setting-error.ts'
 import type { AddressChoice } from './address-rules.ts'
 import { checkJoin, type Joiner } from './join-checks.ts'
@@ -14,6 +15,7 @@ export type Applicant = Omit<Joiner, 'peer' | 'sip'> & {
   readonly ownAddress: OwnAddress
   /** Is told what the server waits for, whenever that changes. */
   readonly onWaiting?: (why: string) => void
+  readonly heldPort?: HeldPort | undefined
 }
 
 /** Each attempt chooses the address again. @throws Error if the settings do not fit, or the port is taken. */
@@ -22,6 +24,9 @@ export async function retryJoinCheck(
   logger: Logger,
   isStopped: () => boolean = () => false,
 ): Promise<void> {
+  const { heldPort } = applicant
+  // The wait of the clients may outlast this process; see lifecycle/port-watch.ts.
+  if (heldPort && !Number.isFinite(heldPort.servedMsAgo())) heldPort.recordServed()
   applicant.onWaiting?.(WAITING)
   for (let lastWhy = ''; !isStopped(); await sleep(applicant.io.timers, RETRY_MS)) {
     const why = await whyNotAdmitted(applicant)
