@@ -41,6 +41,8 @@ export interface KeyPattern {
   readonly id: RegExp
 }
 
+export const MEDIAWIKI_SESSIONS = ':MWSession:'
+
 const ANY = /^/
 const BEFORE_COLON = /^$|:$/
 /** For a marker that is a common word. Anything longer, or with digits, may be another ID. */
@@ -68,7 +70,7 @@ export const KEY_PATTERNS: readonly KeyPattern[] = (
     ['PHP', 'sessionLock', ANY, 'memc.sess.key.lock.', NOT_EMPTY],
     ['PHP', 'session', ANY, 'memc.sess.key.', NOT_EMPTY],
     ['Symfony', 'session', null, 'sf2s', PHP_ID],
-    ['MediaWiki', 'session', ANY, ':MWSession:', /^[\w-]{32,}$/],
+    ['MediaWiki', 'session', ANY, MEDIAWIKI_SESSIONS, /^[\w-]{32,}$/],
     ['CodeIgniter', 'session', null, 'ci_session:', CODEIGNITER_ID],
     ['SimpleSAMLphp', 'session', ONE_WORD, '.session.', /^[0-9a-f]{32}$/],
     ['SimpleSAMLphp', 'logoutIndex', ANY, '.saml.LogoutStore.', NOT_EMPTY],

@@ -42,6 +42,11 @@ export class Deadlines extends Arrivals {
     this.#retry = retry
   }
 
+  override noteFailure(): void {
+    super.noteFailure()
+    if (this.#store.failsAtOnce) this.#store.missed?.failedWithoutLeader()
+  }
+
   /** Whether the timeout has passed for a request that was started at this time. */
   isOver(startedMs: number): boolean {
     return this.clock.monotonicMs() >= startedMs + this.#store.requestTimeoutMs

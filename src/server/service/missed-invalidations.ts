@@ -7,6 +7,7 @@
  */
 import type { Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
+import { prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
 import { hasKey } from '../../protocol/commands/command-shard.ts'
 import { parseCommand } from '../../protocol/commands/commands.ts'
 import {
@@ -17,6 +18,7 @@ import {
 } from '../../protocol/commands/empty-lines.ts'
 import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
 import { mayInvalidate, refusalIn } from '../../protocol/commands/refused-sets.ts'
+import { MEDIAWIKI_SESSIONS } from '../../protocol/programs/known-keys.ts'
 import { type CacheScope, describeEmptying, keysInScope } from '../keystore/emptying.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { ClientState, type Waiter, waiterOf } from '../requests/writes.ts'
@@ -108,6 +110,13 @@ export class MissedInvalidations {
       else this.missedAll('refused')
     }
     this.#update()
+  }
+
+  /** MediaWiki's own client sends nothing for 30 s after a failed read, so its invalidations never arrive. */
+  failedWithoutLeader(): void {
+    const keep = this.#options.store.cacheScope?.lists.keep ?? []
+    if (prefixesOf(keep).some((prefix) => prefix.includes(MEDIAWIKI_SESSIONS)))
+      this.missedAll('refused')
   }
 
   missedAll(cause: ServerCause): void {

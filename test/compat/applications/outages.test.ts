@@ -157,10 +157,7 @@ function defineTests() {
     await front.run(`sed -i /REQUEST_TIMEOUT/d ${ENVIRONMENT}; systemctl restart raftcached-serve`)
   })
 
-  scenario('a cut leaves a session revoked, and the other keys cached', async () => {
-    const cut = (): Promise<void> => front.whileCutOff(() => front.run(`sleep 5\n${REVOKE}`))
-    expect(await keepsPage(async () => expect(await outlasts(cut)).toBe(false))).toBe(true)
-  })
+  revoking('a cut', () => front.whileCutOff(() => front.run(`sleep 6\n${REVOKE}`)))
 
   revoking('a stop of one member', stopAndRevoke)
 

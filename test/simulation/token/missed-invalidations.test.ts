@@ -83,7 +83,7 @@ test('a total outage empties the cache once, spares a lock, and every member log
   expect(await cluster.ask('ms lock 1 H\r\nx\r\n', leader)).toBe(HIT)
   await restart(site.machines, LONG_MS)
   expect([await read('role'), await read('lock'), await read('session')]).toEqual([MISS, HIT, HIT])
-  const why = expect.stringMatching(/emptied the cache at 2.*Z, because the cluster had no leader/)
+  const why = expect.stringMatching(/emptied the cache at 2.*Z, because .* had no leader/)
   expect(flushLogs()).toEqual([why, why, why])
 })
 
@@ -159,6 +159,30 @@ test.each([
   follower.memberOptions = { heldPort }
   await restart([follower], 10_000)
   expect(await read('role', follower)).toBe(reply)
+})
+
+test.each([
+  ['session', HIT],
+  ['wiki:MWSession:', MISS],
+])('after a failed read, a store that keeps %s reads %j', async (prefix, reply) => {
+  const { site, cluster, follower, read } = await siteOf(3, { ...CACHE_MODE, keep: [prefix] })
+  cutOff(cluster, follower, site.machines)
+  expect(await repliesWithin(LONG_MS, cluster, follower, 'get other\r\n')).toContain('ERROR')
+  cluster.network.cuts.clear()
+  await site.until(() => follower.gateway?.isWritable === true)
+  expect(await read('role', follower)).toBe(reply)
+})
+
+test('a new member counts the wait of its earlier processes', async () => {
+  const { site, cluster, read, restart } = await siteOf(3, CACHE_MODE, (machine) => {
+    machine.holdsPort = true
+  })
+  const added = site.join()
+  cutOff(cluster, added, site.machines)
+  await cluster.pass(LONG_MS)
+  cluster.network.cuts.clear()
+  await restart([added])
+  expect(await read('role', added)).toBe(MISS)
 })
 
 test('a clone removes nothing, but a former member that joins again does', async () => {
