@@ -47,6 +47,7 @@ const SCRIPTS = {
   bench: {
     main: program('throughput and latency, compared with other stores', 'bench/main.ts'),
     pair: program('throughput, compared with another build', 'bench/pair.ts'),
+    commands: program('CPU time of each command and interface', 'bench/commands.ts'),
     pages: program('whole pages of Django, Rails and PHP across a network', 'bench/pages.ts'),
     restarts: program('the outage when a full server restarts', 'bench/restarts.ts'),
     member: program('the wait at a member that loads or catches up', 'bench/member.ts'),

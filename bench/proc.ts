@@ -30,6 +30,13 @@ export function readProcess(pid: number): ProcessCounts {
   return { cpuS }
 }
 
+/** The CPU time of all threads, which is exact even for a fraction of a second. */
+export function readRunNs(pid: number): number {
+  const readNs = (thread: string): number =>
+    Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'latin1'), 10)
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + readNs(thread), 0)
+}
+
 export function readResidentBytes(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'latin1')
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1] ?? 0) * 1024

@@ -29,10 +29,13 @@ export function textClient({ host, port }: Endpoint): Client {
 }
 
 /** @param build The directory whose library is loaded. */
-export async function connectLibrary(build: string, balancer: Endpoint): Promise<Library.Client> {
+export async function connectLibrary(
+  build: string,
+  target: Parameters<typeof Library.connect>[0],
+): Promise<Library.Client> {
   const path = resolve(build, 'dist/src/client/client.js')
   const { connect }: typeof Library = await import(pathToFileURL(path).href)
-  return connect(balancer)
+  return connect(target)
 }
 
 /** The library's client is shared and outlives the trials, as in an application. */
