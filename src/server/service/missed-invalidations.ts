@@ -8,15 +8,13 @@
 import type { Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { prefixesOf } from '../../protocol/cluster/eviction-settings.ts'
-import { hasKey } from '../../protocol/commands/command-shard.ts'
-import { parseCommand } from '../../protocol/commands/commands.ts'
+import { Command } from '../../protocol/commands/commands.ts'
 import {
   emptyLine,
   missedLine,
   type ServerCause,
   waitMsIn,
 } from '../../protocol/commands/empty-lines.ts'
-import { PlainCommand } from '../../protocol/commands/plain-commands.ts'
 import { mayInvalidate, refusalIn } from '../../protocol/commands/refused-sets.ts'
 import { MEDIAWIKI_SESSIONS } from '../../protocol/programs/known-keys.ts'
 import { type CacheScope, describeEmptying, keysInScope } from '../keystore/emptying.ts'
@@ -58,7 +56,7 @@ export class MissedInvalidations {
   /** Whether any removal is due. */
   isAny = false
   readonly #options: MissedInvalidationsOptions
-  readonly #plain = new PlainCommand()
+  readonly #command = new Command()
   /** Numbers the failures. A removal makes up only for those that preceded its sending. */
   #failureCount = 0
   /** Each with the number of its last failure. */
@@ -85,19 +83,16 @@ export class MissedInvalidations {
    */
   invalidatedBy(commands: Buffer): Invalidated | null {
     if (this.#options.store.cacheScope === null || !mayInvalidate(commands)) return null
-    const plain = this.#plain
+    const command = this.#command
     const keys: string[] = []
-    for (
-      let at = 0;
-      at < commands.length && plain.readFirst(commands, at, commands.length);
-      at = plain.end
-    )
-      keys.push(commands.toString('latin1', plain.keyStart, plain.keyEnd))
-    if (keys.length > 0) return keys
-    if (!hasKey(commands, 0)) return 'all'
-    const { verb, key, options } = parseCommand(commands)
-    // A conditional delete releases a lock, which may have another holder.
-    return verb === 'delete' && options.has('compare') && !refusalIn(options) ? null : [key]
+    for (let at = 0; at < commands.length; at = command.end) {
+      if (!command.read(commands, at, commands.length) || command.verb === 'flush_all') return 'all'
+      // A conditional delete releases a lock, which may have another holder.
+      if (command.verb === 'delete' && command.has('compare') && !refusalIn(command.options))
+        return null
+      keys.push(command.key)
+    }
+    return keys
   }
 
   ended(invalidated: Invalidated, outcome: WriteOutcome): void {

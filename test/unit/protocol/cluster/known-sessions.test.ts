@@ -7,6 +7,7 @@ import {
   withKnownSessions,
 } from '../../../../src/protocol/cluster/known-sessions.ts'
 import { PROTOCOL, SINCE } from '../../../../src/protocol/cluster/versions.ts'
+import { parseCommand } from '../../../../src/protocol/commands/commands.ts'
 import { StateMachine } from '../../../../src/server/keystore/state-machine.ts'
 import { keysOf } from '../../../support/items.ts'
 
@@ -29,7 +30,7 @@ function listsAfter(
   machine.configure({ members: [], floor: 2, protocol: PROTOCOL, eviction }, 0)
   while (machine.items.evictable?.isCounting) machine.items.countEvictable()
   for (const [at, key] of keys.entries())
-    machine.applyAlone(Buffer.from(`set ${key} 0 0 1\r\nx\r\n`), at + 1)
+    machine.applyAlone(parseCommand(Buffer.from(`set ${key} 0 0 1\r\nx\r\n`)), at + 1)
   const seen = machine.items.evictable?.seenPrefixes.confirmed ?? []
   return withKnownSessions(settings, seen, isVolatile, { keptBytes, limitBytes: LIMIT_BYTES })
 }

@@ -130,7 +130,11 @@ export const COMMAND_BUGS: Bugs = {
     what: 'every set gives its item the same CAS unique',
     plan: ['moving', 'no watchers'],
     trips: 'a CAS unique names one version',
-    edit: ['server/keystore/state-machine.ts', 'casUnique: sequence,', 'casUnique: 1,'],
+    edit: [
+      'server/keystore/state-machine.ts',
+      'flags: command.flags, expiresAtMs, casUnique,',
+      'flags: command.flags, expiresAtMs, casUnique: 1,',
+    ],
   },
   'touch-lost': {
     what: 'a touch is acknowledged, but its item keeps the old expiry',
@@ -138,8 +142,8 @@ export const COMMAND_BUGS: Bugs = {
     trips: 'no acknowledged write is lost',
     edit: [
       'server/keystore/state-machine.ts',
-      "this.#applyGet(key, new Map([['exptime', command.exptime]]), sequence)",
-      '',
+      'if (expiresAtMs !== current.expiresAtMs)',
+      'if (false)',
     ],
   },
   'delete-lost': {
@@ -148,14 +152,14 @@ export const COMMAND_BUGS: Bugs = {
     trips: 'no logout is undone',
     edit: [
       'server/keystore/state-machine.ts',
-      'if (command.isDelete) {',
-      'if (command.isDelete) { return DELETED',
+      "if (isPlain && verb === 'delete') {",
+      "if (isPlain && verb === 'delete') { return DELETED",
     ],
     moreEdits: [
       [
         'server/keystore/state-machine.ts',
-        "if (!isCleared && !options.has('stale')) {",
-        "if (!isCleared && !options.has('stale')) { return DELETED",
+        'if (!isCleared && !isStale) {',
+        'if (!isCleared && !isStale) { return DELETED',
       ],
     ],
   },

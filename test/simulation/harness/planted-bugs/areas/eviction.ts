@@ -60,8 +60,8 @@ export const EVICTION_BUGS: Bugs = {
     moreEdits: [
       [
         'server/cache/volatile/volatile-cache.ts',
-        'if (this.listChange.claims(key))',
-        'if (this.transit.machineFor(key)) return true\nif (this.listChange.claims(key))',
+        'if (this.listChange.isActive && this.listChange.claims(',
+        'if (this.transit.machineFor(key)) return true\nif (this.listChange.claims(',
       ],
     ],
   },
@@ -71,8 +71,8 @@ export const EVICTION_BUGS: Bugs = {
     trips: 'no item is lost without a reason',
     edit: [
       'server/cache/volatile/volatile-cache.ts',
-      'if (this.listChange.claims(key))',
-      'if (false)',
+      'this.listChange.claims(command.key)',
+      'false',
     ],
   },
   'keep-flush-spares-logged': {
@@ -122,7 +122,7 @@ export const EVICTION_BUGS: Bugs = {
   'move-evict-kept': {
     what: 'items are evicted although their keys are kept',
     plan: ['moving', 'eviction'],
-    edit: ['server/keystore/evictable.ts', '!hasPrefix(key, this.#keep)', 'true'],
+    edit: ['server/keystore/evictable.ts', '!this.#keep.covers(key)', 'true'],
   },
   'keep-never-evicts': {
     what: 'when-full evict finds no kept item to evict',

@@ -64,7 +64,7 @@ export const VOLATILE_BUGS: Bugs = {
     trips: 'a possible session survives a restart',
     edit: [
       'server/cache/volatile/volatile-cache.ts',
-      'logged.items.evictable?.isPossibleSession(key)',
+      'logged.items.evictable?.isPossibleSession(command.key)',
       'false',
     ],
   },
@@ -120,11 +120,7 @@ export const VOLATILE_BUGS: Bugs = {
   'volatile-lock': {
     what: 'a lock under an evictable key is not logged',
     plan: ['volatile'],
-    edit: [
-      'server/cache/volatile/volatile-cache.ts',
-      "if (!command.options.has('pin'))",
-      'if (true)',
-    ],
+    edit: ['server/cache/volatile/volatile-cache.ts', "if (!command.has('pin'))", 'if (true)'],
   },
   'volatile-uncovered': {
     what: 'a volatile item returns when the lock that replaced it is deleted',
