@@ -13,8 +13,7 @@
  * Source: memcached's protocol_binary.h and proto_bin.c as of 1.6.45.
  */
 
-import { DecoderMemory, isOversized } from '../buffer-pool.ts'
-import { LINE_END, MIB, NO_BYTES } from '../bytes.ts'
+import { LINE_END, MIB } from '../bytes.ts'
 import { type CasUnique, casOfWords } from '../cas-unique.ts'
 import {
   canonicalLine,
@@ -35,6 +34,7 @@ import {
   STATUS,
   successPacket,
 } from './binary-replies.ts'
+import { Decoder } from './decoder.ts'
 import { PROTOCOL_VERSION, type Request, refusedSetRequest } from './requests.ts'
 import { SetsText } from './sets-text.ts'
 import type { DecoderLimits } from './text.ts'
@@ -98,18 +98,9 @@ export interface BinaryLimits extends DecoderLimits {
   readonly needsAuth: boolean
 }
 
-export class BinaryDecoder {
-  #buffer: Buffer = NO_BYTES
-  #start = 0
-  #end = 0
-  /** Whether `#buffer` is the decoder's own writable memory rather than a caller's chunk. */
-  #owned = false
-  readonly #memory = new DecoderMemory()
-  /** The number of bytes left to discard, and the reply to send afterwards. */
-  #discard: { left: number; readonly request: Request } | null = null
+export class BinaryDecoder extends Decoder {
   /** Whether to close the connection after the last returned request. */
   #isLast = false
-  #closed = false
   /** Whether the incomplete request is to be rejected for lack of memory. */
   #isRefused = false
   readonly #limits: BinaryLimits
@@ -119,80 +110,35 @@ export class BinaryDecoder {
   lineBytes = 0
 
   constructor(limits: BinaryLimits) {
+    super()
     this.#limits = limits
     this.needsAuth = limits.needsAuth
   }
 
-  push(chunk: Buffer): void {
-    if (this.#closed) return
-    this.#memory.beginChunk()
-    const left = this.#end - this.#start
-    if (left === 0) {
-      this.#buffer = chunk
-      this.#start = 0
-      this.#end = chunk.length
-      this.#owned = false
-      return
-    }
-    if (!this.#owned || this.#end + chunk.length > this.#buffer.length) {
-      this.#moveTo(Math.max(2 * (left + chunk.length), this.#unfinishedBytes))
-    }
-    chunk.copy(this.#buffer, this.#end)
-    this.#end += chunk.length
-  }
-
-  /**
-   * Releases the last chunk, copying its unconsumed bytes.
-   * @param hasRoom Whether memory for the entire incomplete request may be allocated now.
-   */
-  settle(hasRoom = true): void {
-    const left = this.#end - this.#start
-    const length = Math.max(left, hasRoom ? this.#unfinishedBytes : 0)
-    if (left > 0 && (!this.#owned || isOversized(this.#buffer, length))) this.#moveTo(length)
-    this.#memory.settle(this.#buffer)
-  }
-
-  #moveTo(capacity: number): void {
-    const buffer = this.#memory.take(capacity)
-    this.#buffer.copy(buffer, 0, this.#start, this.#end)
-    this.#buffer = buffer
-    this.#owned = true
-    this.#end -= this.#start
-    this.#start = 0
-  }
-
-  /** The number of buffered bytes of the incomplete request. */
-  get heldBytes(): number {
-    return this.#end - this.#start
-  }
-
   /** See `RequestDecoder.missingBytes`. */
   get missingBytes(): number {
-    if (this.#discard) return this.#discard.left
-    return this.heldBytes === 0 ? 0 : Math.max(1, this.#unfinishedBytes - this.heldBytes)
+    if (this.discard) return this.discard.left
+    return this.heldBytes === 0 ? 0 : Math.max(1, this.unfinishedBytes - this.heldBytes)
   }
 
   /** The full size of the incomplete request if it is long; otherwise 0. */
   get awaitedBytes(): number {
-    const bytes = this.#unfinishedBytes
+    const bytes = this.unfinishedBytes
     return bytes > LONG_BYTES ? bytes : 0
   }
 
-  /**
-   * The full size of the incomplete request. 0 if its header is incomplete or if it will not be
-   * kept: it is being discarded, is too large, or comes from an unauthenticated client.
-   */
-  get #unfinishedBytes(): number {
-    const isKept = !this.#discard && !this.#isRefused && !this.#closed && !this.needsAuth
+  /** A request is not kept if it is being discarded, is too large, or comes from an unauthenticated client. */
+  protected get unfinishedBytes(): number {
+    const isKept = !this.discard && !this.#isRefused && !this.isClosed && !this.needsAuth
     if (!isKept || this.heldBytes < HEADER_BYTES) return 0
-    const bodyBytes = this.#buffer.readUInt32BE(this.#start + 8)
+    const bodyBytes = this.buffer.readUInt32BE(this.start + 8)
     const bodyBytesMax = STORE_EXTRAS_BYTES + KEY_BYTES_MAX + this.#limits.itemSizeMax
     return bodyBytes <= bodyBytesMax ? HEADER_BYTES + bodyBytes : 0
   }
 
   /** Rejects the incomplete request for lack of memory: discards it, then replies with an error. */
   refuse(): void {
-    if (this.#unfinishedBytes === 0) return
+    if (this.unfinishedBytes === 0) return
     this.#isRefused = true // the key may not have arrived yet
     this.next() // discards the buffered bytes
   }
@@ -202,24 +148,10 @@ export class BinaryDecoder {
    * @param setsMax The maximum number of complete plain sets to return as one request.
    */
   next(setsMax = 1): Request | null {
-    while (!this.#closed) {
+    while (!this.isClosed) {
       if (this.#isLast) return this.close()
-      if (this.#discard) {
-        const dropped = Math.min(this.#discard.left, this.heldBytes)
-        this.#start += dropped
-        this.#discard.left -= dropped
-        if (this.#discard.left > 0) return null
-        const { request } = this.#discard
-        this.#discard = null
-        return request
-      }
-      if (this.#start === this.#end) {
-        // otherwise an idle connection would keep the memory of its largest value
-        this.#buffer = NO_BYTES
-        this.#memory.idle()
-        this.#start = this.#end = 0
-        return null
-      }
+      if (this.discard) return this.continueDiscard(this.discard)
+      if (this.heldBytes === 0) return this.idle()
       const sets = this.needsAuth || this.#isRefused ? null : this.#takeSets(setsMax)
       if (sets) return sets
       const head = this.#readHead()
@@ -229,18 +161,10 @@ export class BinaryDecoder {
     return null
   }
 
-  /** Stops decoding. @returns the final request. */
-  close(): Request {
-    this.#closed = true
-    // Input that is still held could pause the connection, and closing with unread input resets it.
-    this.#start = this.#end
-    return { kind: 'quit' }
-  }
-
   /** @returns the head, a request that rejects an invalid head, or null if it is incomplete. */
   #readHead(): Head | Request | null {
-    const buffer = this.#buffer
-    const start = this.#start
+    const buffer = this.buffer
+    const start = this.start
     if (buffer[start] !== REQUEST_MAGIC) return this.close()
     if (this.heldBytes < HEADER_BYTES) return null
     const keyBytes = buffer.readUInt16BE(start + 2)
@@ -249,7 +173,7 @@ export class BinaryDecoder {
     const valueBytes = bodyBytes - extrasBytes - keyBytes
     const cas = casOfWords(buffer.readUInt32BE(start + 20), buffer.readUInt32BE(start + 16))
     const at = start + HEADER_BYTES
-    const isKeyHere = keyBytes <= KEY_BYTES_MAX && at + extrasBytes + keyBytes <= this.#end
+    const isKeyHere = keyBytes <= KEY_BYTES_MAX && at + extrasBytes + keyBytes <= this.end
     const keyStart = at + extrasBytes
     const packet = this.#packet(
       isKeyHere ? buffer.toString('latin1', keyStart, keyStart + keyBytes) : '',
@@ -261,15 +185,15 @@ export class BinaryDecoder {
     return { packet, extrasBytes, valueBytes, cas, at }
   }
 
-  /** Builds the packet from the header at `#start`. */
+  /** Builds the packet from the header at `start`. */
   #packet(key: string): Packet {
-    const sentOpcode = this.#buffer[this.#start + 1] as number
+    const sentOpcode = this.buffer[this.start + 1] as number
     const nonQuiet = NON_QUIET.get(sentOpcode)
     return {
       sentOpcode,
       opcode: nonQuiet ?? sentOpcode,
       isQuiet: nonQuiet !== undefined,
-      opaque: this.#buffer.readInt32BE(this.#start + OPAQUE_AT),
+      opaque: this.buffer.readInt32BE(this.start + OPAQUE_AT),
       key,
     }
   }
@@ -286,7 +210,7 @@ export class BinaryDecoder {
 
   /** Discards a request as it arrives, to stay in sync with the stream, then yields `request`. */
   #drop({ valueBytes }: Head, request: Request): Request | null {
-    this.#discard = { left: this.lineBytes + valueBytes, request }
+    this.discard = { left: this.lineBytes + valueBytes, request }
     return this.next()
   }
 
@@ -370,7 +294,7 @@ export class BinaryDecoder {
   }
 
   #done({ valueBytes }: Head, request: Request): Request {
-    this.#start += this.lineBytes + valueBytes
+    this.start += this.lineBytes + valueBytes
     return request
   }
 
@@ -392,7 +316,7 @@ export class BinaryDecoder {
 
   /** The exptime is unsigned: as in memcached, 0xffffffff is a Unix time. */
   #exptime(at: number): string {
-    return String(this.#buffer.readUInt32BE(at))
+    return String(this.buffer.readUInt32BE(at))
   }
 
   #line(
@@ -409,8 +333,8 @@ export class BinaryDecoder {
 
   #arithmetic(head: Head): Request | null {
     const { packet, at } = head
-    const number = (offset: number) => String(this.#buffer.readBigUInt64BE(at + offset))
-    const mayCreate = this.#buffer.readUInt32BE(at + 16) !== NO_INITIAL
+    const number = (offset: number) => String(this.buffer.readBigUInt64BE(at + offset))
+    const mayCreate = this.buffer.readUInt32BE(at + 16) !== NO_INITIAL
     const creation = mayCreate ? [`vivify=${this.#exptime(at + 16)}`, `initial=${number(8)}`] : []
     const verb = packet.opcode === OPCODE.increment ? 'incr' : 'decr'
     return this.#line(head, verb, [number(0)], [...comparing(head), ...creation])
@@ -420,16 +344,16 @@ export class BinaryDecoder {
     const { packet, extrasBytes, valueBytes, cas, at } = head
     if (valueBytes > this.#limits.itemSizeMax) return this.#refuseValue(head, 'too_large')
     if (!fitsCommand(packet.key)) return this.#dropKey(head)
-    const valueStart = this.#start + this.lineBytes
-    if (valueStart + valueBytes > this.#end) return null
+    const valueStart = this.start + this.lineBytes
+    if (valueStart + valueBytes > this.end) return null
     const isJoin = extrasBytes === 0
     const verb = !isJoin && cas !== 0 ? 'cas' : (STORE_VERBS[packet.opcode] as StoreVerb)
     const words = isJoin
       ? [0, 0, valueBytes, ...comparing(head)]
-      : [this.#buffer.readUInt32BE(at), this.#exptime(at + FLAGS_BYTES), valueBytes]
-    const value = this.#buffer.subarray(valueStart, valueStart + valueBytes)
+      : [this.buffer.readUInt32BE(at), this.#exptime(at + FLAGS_BYTES), valueBytes]
+    const value = this.buffer.subarray(valueStart, valueStart + valueBytes)
     const line = keyCommand(verb, packet.key, verb === 'cas' ? [...words, cas] : words)
-    const command = this.#memory.join([line, value, LINE_END])
+    const command = this.memory.join([line, value, LINE_END])
     return this.#done(head, { kind: 'write', command, noreply: false, packet })
   }
 
@@ -444,9 +368,9 @@ export class BinaryDecoder {
     }
     if (key === '' || extrasBytes !== 0 || valueBytes > LOGIN_BYTES_MAX)
       return this.#invalid(packet)
-    const start = this.#start + this.lineBytes
-    if (start + valueBytes > this.#end) return null
-    const [, user = '', password] = this.#buffer
+    const start = this.start + this.lineBytes
+    if (start + valueBytes > this.end) return null
+    const [, user = '', password] = this.buffer
       .toString('latin1', start, start + valueBytes)
       .split('\0')
     const isPlain = opcode === OPCODE.authenticate && key === MECHANISM && password !== undefined
@@ -463,22 +387,22 @@ export class BinaryDecoder {
    * @returns null, consuming nothing, for any other request.
    */
   #takeSets(max: number): Request | null {
-    const buffer = this.#buffer
-    if (!isSet(buffer, this.#start)) return null
+    const buffer = this.buffer
+    if (!isSet(buffer, this.start)) return null
     const packets: Packet[] = []
     sets.clear()
-    while (packets.length < max && isSet(buffer, this.#start)) {
-      const end = sets.add(buffer, this.#start, this.#end, this.#limits.itemSizeMax)
+    while (packets.length < max && isSet(buffer, this.start)) {
+      const end = sets.add(buffer, this.start, this.end, this.#limits.itemSizeMax)
       if (end === 0) break
-      const sentOpcode = buffer[this.#start + 1] as number
+      const sentOpcode = buffer[this.start + 1] as number
       packets.push({
         sentOpcode,
         opcode: OPCODE.set,
         isQuiet: sentOpcode !== OPCODE.set,
-        opaque: buffer.readInt32BE(this.#start + OPAQUE_AT),
+        opaque: buffer.readInt32BE(this.start + OPAQUE_AT),
         key: '',
       })
-      this.#start = end
+      this.start = end
     }
     if (packets.length === 0) return null
     this.lineBytes = 0
