@@ -352,7 +352,7 @@ export function writeKey(
   const kind = stats.kindOf(command)
   stats.requestCount++
   const done = (outcome: WriteOutcome) => {
-    if (outcome.kind === 'applied') stats.wrote(kind, outcome.reply)
+    stats.wrote(kind, outcome)
     const error = errorOf(outcome)
     if (error) onError(error)
     else if (outcome.kind === 'applied') onReply(outcome)

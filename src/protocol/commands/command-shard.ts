@@ -1,12 +1,11 @@
 /** Routes canonical commands to shards. Pure. */
 
-import { LF, SPACE } from '../bytes.ts'
-import { hashOf, hashOfBytes } from '../key-hash.ts'
+import { Command } from './commands.ts'
 import { isFlushRange, rangeToFlush } from './flush-lines.ts'
 import { isOnceAt, isOpen, readOnce, shardOfSession, shardToOpenIn } from './session-lines.ts'
 import { specAt } from './table.ts'
 
-const BASE64 = Buffer.from(' base64\r\n')
+const parsed = new Command()
 
 /** The shard that owns a hash, a shard by its index, or all shards (null). */
 export type CommandRoute =
@@ -34,27 +33,8 @@ export function routeOfCommand(command: Buffer): CommandRoute {
  */
 export function hashOfCommand(command: Buffer): number | null {
   if (!hasKey(command, 0)) return isFlushRange(command) ? rangeToFlush(command)[0] : null
-  const start = offsetAfter(command, SPACE, 0)
-  let end = start
-  while (command[end] !== SPACE && command[end] !== LF) end++
-  if (command[end] === LF) return hashOfBytes(command, start, end - 1)
-  if (!endsWithBase64(command, offsetAfter(command, LF, end)))
-    return hashOfBytes(command, start, end)
-  const encoded = command.toString('latin1', start, end)
-  return hashOf(Buffer.from(encoded, 'base64').toString('latin1'))
-}
-
-/** For short distances, a loop is faster than `indexOf`. */
-function offsetAfter(bytes: Buffer, byte: number, start: number): number {
-  let at = start
-  while (at < bytes.length && bytes[at] !== byte) at++
-  return at + 1
-}
-
-function endsWithBase64(command: Buffer, lineEnd: number): boolean {
-  const start = lineEnd - BASE64.length
-  for (let at = 0; at < BASE64.length; at++) if (command[start + at] !== BASE64[at]) return false
-  return true
+  parsed.read(command, 0, command.length)
+  return parsed.hash
 }
 
 export function hasKey(bytes: Buffer, start: number): boolean {

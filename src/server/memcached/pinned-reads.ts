@@ -16,7 +16,7 @@ import type { Request } from '../../protocol/memcached/requests.ts'
 import { STALE } from '../keystore/item.ts'
 import type { OverlapView, ReadView } from '../read/read-view.ts'
 import type { Context } from './context.ts'
-import { END_REPLY, PART_KEYS, Values } from './get-reply.ts'
+import { addItem, PART_KEYS } from './get-reply.ts'
 import type { Keys } from './keys.ts'
 import type { Reply } from './slots.ts'
 
@@ -100,7 +100,7 @@ export function pinnedBatchReply(
   keys: readonly string[],
   reservedBytes: number,
 ): Reply {
-  const values = new Values(context.shared.flushes.scratch, false)
+  const { scratch } = context.shared.flushes
   const nowS = context.nowS()
   let bytes = 0
   for (const key of keys) {
@@ -110,14 +110,13 @@ export function pinnedBatchReply(
     if (items && (valueBytes <= FREE_BYTES || fits(context, bytes + valueBytes, reservedBytes))) {
       bytes += valueBytes
       context.store.stats.read(key, found !== null)
-      if (found) values.addFound(key, found)
-      values.addLine(END_REPLY)
+      addItem(scratch, 'get', key, found ?? null, true)
     } else {
       context.deadlines.noteFailure()
-      values.addLine(`SERVER_ERROR ${items ? WHY_GROWN : WHY_SKIPPED}\r\n`)
+      scratch.addLine(`SERVER_ERROR ${items ? WHY_GROWN : WHY_SKIPPED}\r\n`)
     }
   }
-  return values.take('')
+  return scratch.take()
 }
 
 export function keysOf({ key, keys }: Read): readonly string[] {

@@ -3,12 +3,9 @@
 import * as binary from '../../protocol/memcached/binary-replies.ts'
 import { type MetaRequest, metaWriteReply } from '../../protocol/memcached/meta.ts'
 import { errorLine, type ReplyError } from '../../protocol/memcached/replies.ts'
-import type { FoundItem } from '../keystore/item.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import { errorOf, replyLine, STORED_REPLY, storedReplies } from '../service/outcome-lines.ts'
-import { isShort, stableValue, Values } from './get-reply.ts'
-import type { ReplyBuffer } from './reply-buffer.ts'
-import type { Reply, SetsSlot } from './slots.ts'
+import type { SetsSlot } from './slots.ts'
 
 /** The fields of a request, or of its slot, that decide how it is answered. */
 export interface Framing {
@@ -20,7 +17,6 @@ export interface Framing {
 interface ReplyEncoder<R extends Framing = Framing> {
   /** @param line The outcome in the text protocol, without a line end. */
   written(request: R, outcome: WriteOutcome, line: string): string
-  value(request: R, key: string, found: FoundItem | null, scratch: ReplyBuffer): Reply
   failure(request: R, error: ReplyError): string
   /** The `stats` methods take the reply of the text protocol. */
   stats(request: R, text: string): string
@@ -35,11 +31,6 @@ const TEXT: ReplyEncoder = {
   written({ noreply }, _outcome, line) {
     if (noreply) return ''
     return line === 'STORED' ? STORED_REPLY : `${line}\r\n`
-  },
-  value(_request, key, found, scratch) {
-    const values = new Values(scratch, false)
-    if (found) values.addFound(key, found)
-    return values.take()
   },
   failure: (_request, error) => `${errorLine(error)}\r\n`,
   stats: unchanged,
@@ -63,15 +54,6 @@ const BINARY: ReplyEncoder<{ readonly packet: binary.Packet }> = {
     if (error) return binary.failurePacket(packet, error)
     const cas = outcome.kind === 'applied' ? (outcome.item?.casUnique ?? outcome.index) : 0
     return binary.writePacket(packet, line, cas)
-  },
-  value({ packet }, _key, found, scratch) {
-    if (!found) return binary.missPacket(packet)
-    if (!isShort(found)) {
-      const value = stableValue(found.bytes, found.valueStart, found.valueEnd)
-      return [binary.valueHeadPacket(packet, found, found.valueBytes), value]
-    }
-    scratch.addPacket(packet, found)
-    return scratch.takeText()
   },
   failure: ({ packet }, error) => binary.failurePacket(packet, error),
   stats: ({ packet }, text) => binary.statsPackets(packet, text),

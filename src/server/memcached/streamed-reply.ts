@@ -3,17 +3,15 @@
 import type { ReadView } from '../read/read-view.ts'
 import { readerOf } from '../read/reads.ts'
 import type { Context } from './context.ts'
-import type { Values } from './get-reply.ts'
 import type { Keys } from './keys.ts'
 import type { PrefetchedItems } from './prefetched-items.ts'
-import type { Fragment } from './reply-buffer.ts'
-import type { Slot } from './slots.ts'
+import type { Reply, Slot } from './slots.ts'
 
 export interface StreamOptions {
   readonly slot: Slot
   /** The keys that remain to be read; absent if the request is not a read. */
   readonly keys?: Keys
-  readonly firstPart: readonly Fragment[]
+  readonly firstPart: Reply
   /** Builds the next part, now or later, and passes it to `reply.send`. */
   readonly buildPart: (reply: StreamedReply, view: ReadView) => void
 }
@@ -22,7 +20,7 @@ export class StreamedReply {
   readonly #context: Context
   readonly #options: Omit<StreamOptions, 'firstPart'>
   readonly #onEnd: (end: string) => void
-  #part: readonly Fragment[] | null
+  #part: Reply | null
   #end: string | null = null
   readonly #prefetched: PrefetchedItems
   /** The view of the last barrier, which may have the next values or know their sizes. */
@@ -45,15 +43,11 @@ export class StreamedReply {
   }
 
   /** @param end The terminator if this is the last part; otherwise null. */
-  send(part: readonly Fragment[], end: string | null): void {
+  send(part: Reply, end: string | null): void {
     this.#isBuilding = false
     this.#part = part
     this.#end = end
     this.resume()
-  }
-
-  sendValues(values: Values): void {
-    this.send(values.takePart(), this.#options.keys?.next === undefined ? values.lastLine : null)
   }
 
   /** Writes the next part, if all earlier replies are written and there is buffer space. */
@@ -63,7 +57,7 @@ export class StreamedReply {
     if (this.#isBuilding || replies.isClosed || replies.first !== slot || !replies.hasRoom()) return
     const part = this.#part
     this.#part = null
-    if (part) replies.writePart(part)
+    if (part !== null) replies.writePart(part)
     if (this.#end !== null) return this.#onEnd(this.#end)
     const view = this.view ?? this.#ownView
     if (!replies.hasRoom() || !budget.hasRoomForValue(view, keys?.next, this.#context)) return

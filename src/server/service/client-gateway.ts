@@ -10,6 +10,7 @@ import type { ServerFlags } from '../../options/table.ts'
 import { ITEM_SIZE_MAX, type Options } from '../../protocol/commands/commands.ts'
 import { hashOf } from '../../protocol/key-hash.ts'
 import { NOT_A_VOTER } from '../../protocol/memcached/client-confirmation.ts'
+import type { AppliedWrite } from '../cache/volatile/volatile-cache.ts'
 import { previewGet } from '../keystore/changing-get.ts'
 import { type CacheScope, cacheScopeOf } from '../keystore/emptying.ts'
 import type { KeystoreItem } from '../keystore/item.ts'
@@ -195,6 +196,12 @@ export class ClientGateway implements ClientStore {
       (why) => waiter.done({ kind: 'notStored', why }),
       () => client.isOrderLost || this.#routeOf(client) !== 'wait',
     )
+  }
+
+  writeNow(command: Buffer, client: ClientState): AppliedWrite | null {
+    const { volatileCache } = this
+    if (!volatileCache || this.writePause.isActive || client.isOrderLost) return null
+    return this.#routeOf(client) === 'replica' ? volatileCache.writeNow(command) : null
   }
 
   get volatileCache(): Replica['volatileCache'] {

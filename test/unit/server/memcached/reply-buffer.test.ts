@@ -2,8 +2,9 @@ import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Stream } from '../../../../src/io/io.ts'
 import { type FoundItem, ItemStore } from '../../../../src/server/keystore/item-store.ts'
-import { Values } from '../../../../src/server/memcached/get-reply.ts'
+import { addItem } from '../../../../src/server/memcached/get-reply.ts'
 import { type Fragment, ReplyBuffer } from '../../../../src/server/memcached/reply-buffer.ts'
+import { writeBorrowed } from '../../../../src/server/memcached/write-borrowed.ts'
 
 const items = fc.record({
   key: fc.string({
@@ -32,14 +33,13 @@ test('an item is encoded as a get reply', () => {
         store.set(key, { flags, casUnique, value, ...fields })
         const found = store.find(key, 1)
         if (!found) throw new Error(`no ${key}`)
-        if (!buffer.hasRoomForItem(found)) break
-        buffer.addItem(key, found, withCas)
+        addItem(buffer, withCas ? 'gets' : 'get', key, found, false)
         const cas = withCas ? ` ${casUnique}` : ''
         const text = value.toString('latin1')
         expected += `VALUE ${key} ${flags} ${value.length}${cas}\r\n${text}\r\n`
         expect(buffer.length).toBe(expected.length)
       }
-      expect(buffer.takeText()).toBe(expected)
+      expect([buffer.take()].flat().join('')).toBe(expected)
       expect(buffer.length).toBe(0)
     }),
   )
@@ -56,9 +56,8 @@ test('an item fits in its computed space, whatever its numbers', () => {
   for (let filled = 61_000; filled < 65_536; filled++) {
     const buffer = new ReplyBuffer()
     buffer.addText('x'.repeat(filled))
-    if (!buffer.hasRoomForItem(found)) break
-    buffer.addItem(key, found, true)
-    expect(buffer.takeText().slice(-7)).toBe('vvvvv\r\n')
+    addItem(buffer, 'gets', key, found, true)
+    expect(String([buffer.take()].flat().at(-1)).slice(-12)).toBe('vvvvv\r\nEND\r\n')
   }
 })
 
@@ -109,11 +108,14 @@ describe('written data', () => {
           return store.find('k', 1) as FoundItem
         }
         if (isQueued) {
-          const values = new Values(buffer, false)
-          values.addFound('k', set('a'))
+          addItem(buffer, 'get', 'k', set('a'), true)
           set('b')
-          buffer.writeFragments(stream, values.take() as Fragment[])
-        } else buffer.writeWithItem(stream, 'k', set('a'), false)
+          buffer.writeFragments(stream, buffer.take() as Fragment[])
+        } else {
+          buffer.outlet = { send: (borrowed) => writeBorrowed(stream, borrowed) }
+          addItem(buffer, 'get', 'k', set('a'), true)
+          buffer.writeTo(stream)
+        }
         set('c')
         buffer.addText('d'.repeat(65_536))
         expect(Buffer.concat(chunks).toString() === reply).toBe(true)

@@ -156,7 +156,8 @@ test('the exporter can parse the settings', () => {
 
 test('the values that the exporter derives are correct and never negative', () => {
   const stats = new Stats()
-  const write = (verb: string, line: string) => stats.wrote({ verb, key: '' }, line)
+  const write = (verb: string, line: string) =>
+    stats.wrote({ verb, key: '' }, { kind: 'applied', reply: line, index: 1 })
   stats.set(3)
   for (const line of ['STORED', 'EXISTS', 'EXISTS', 'NOT_FOUND']) write('cas', line)
   write('delete', 'DELETED')

@@ -5,7 +5,11 @@ function wrote(...writes: (readonly [command: string, line: string])[]): Stats {
   const stats = new Stats()
   stats.isDetailed = true
   for (const [command, line] of writes) {
-    stats.wrote(stats.kindOf(Buffer.from(`${command}\r\n`)), line)
+    stats.wrote(stats.kindOf(Buffer.from(`${command}\r\n`)), {
+      kind: 'applied',
+      reply: line,
+      index: 1,
+    })
   }
   return stats
 }
