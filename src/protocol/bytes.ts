@@ -11,6 +11,7 @@ export const LOWER_A = 97
 export const LOWER_D = 100
 export const LOWER_E = 101
 export const LOWER_G = 103
+export const LOWER_M = 109
 export const LOWER_O = 111
 export const LOWER_S = 115
 export const LOWER_T = 116

@@ -41,6 +41,13 @@ import { FORMAT_ERROR, type ReplyError } from './replies.ts'
 /** The emulated memcached version. Client libraries expect three numbers, the first at least 1. */
 export const PROTOCOL_VERSION = '1.6.45'
 
+/** Consecutive plain sets, and how each is answered unless it came as a `set` line. */
+export interface Sets {
+  readonly count: number
+  readonly packets?: readonly Packet[]
+  readonly metas?: readonly MetaRequest[]
+}
+
 export type Request =
   | {
       readonly kind: 'get'
@@ -71,21 +78,15 @@ export type Request =
       readonly kind: 'write'
       readonly command: Buffer
       readonly noreply: boolean
-      readonly meta?: MetaRequest
+      readonly meta?: MetaRequest | undefined
       /** The `once` line that makes the write idempotent. */
       readonly once?: Buffer
       /** Set if the command stands for a refused `set`: the reply, whatever the outcome. */
       readonly refusal?: ReplyError
       /** Present for binary protocol clients, here and below. */
-      readonly packet?: Packet
+      readonly packet?: Packet | undefined
     }
-  /** Consecutive plain sets, as the client sent them. */
-  | {
-      readonly kind: 'sets'
-      readonly commands: Buffer
-      readonly count: number
-      readonly packets?: readonly Packet[]
-    }
+  | ({ readonly kind: 'sets'; readonly commands: Buffer } & Sets)
   /** The client uses the binary protocol: pass these bytes to a `BinaryDecoder`. */
   | { readonly kind: 'binary'; readonly rest: Buffer }
   | { readonly kind: 'packetGet'; readonly packet: Packet }

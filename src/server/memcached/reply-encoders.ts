@@ -71,7 +71,11 @@ export function encoderOf({ packet, meta }: Framing): ReplyEncoder {
 }
 
 /** The replies to a batch of plain sets, which share one outcome. */
-export function setsReply({ count, packets }: SetsSlot, outcome: WriteOutcome): string {
+export function setsReply({ count, packets, metas }: SetsSlot, outcome: WriteOutcome): string {
+  if (outcome.kind === 'applied' && metas) {
+    const first = outcome.index - count + 1
+    return metas.map((meta, at) => metaWriteReply(meta, 'STORED', undefined, first + at)).join('')
+  }
   if (outcome.kind === 'applied') {
     return packets ? binary.storedPackets(packets, outcome.index) : storedReplies(count)
   }

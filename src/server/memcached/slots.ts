@@ -6,6 +6,7 @@
 import type { Packet } from '../../protocol/memcached/binary-replies.ts'
 import type { MetaRequest } from '../../protocol/memcached/meta.ts'
 import type { ReplyError } from '../../protocol/memcached/replies.ts'
+import type { Sets } from '../../protocol/memcached/requests.ts'
 import type { WriteOutcome } from '../peers/peer-outcomes.ts'
 import type { ReadView } from '../read/read-view.ts'
 import type { Reader } from '../read/reads.ts'
@@ -110,8 +111,8 @@ export class SetsSlot extends Slot implements Waiter {
   number = 0
   /** False if reads are pinned to it. */
   mayBeProvisional = true
-  /** Present if the sets arrived in the binary protocol. */
-  packets: readonly Packet[] | undefined
+  packets: Sets['packets'] = undefined
+  metas: Sets['metas'] = undefined
   /** Set if its client does not wait for a reply. */
   unanswered: NoreplyWrite | null = null
   /** Set if its failure may leave cached values outdated. */
@@ -120,16 +121,16 @@ export class SetsSlot extends Slot implements Waiter {
 
   constructor(owner: SlotOwner, client: ClientState) {
     super(0)
-    this.packets = undefined
     this.#owner = owner
     this.client = client
   }
 
   /** Resets the slot for reuse. The previous reply must have been written. */
-  begin(bytes: number, count: number, packets: readonly Packet[] | undefined): this {
+  begin(bytes: number, { count, packets, metas }: Sets): this {
     this.bytes = bytes
     this.count = count
     this.packets = packets
+    this.metas = metas
     this.reply = null
     return this
   }
