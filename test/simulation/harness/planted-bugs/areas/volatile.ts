@@ -187,7 +187,7 @@ export const VOLATILE_BUGS: Bugs = {
     edit: [
       'server/cache/volatile/volatile-cache.ts',
       'const command = ready === line ?',
-      'this.#options.state.machine.applyAlone(ready, 1); const command = ready === line ?',
+      'this.#options.state.machine.applyAlone(given, 1); const command = ready === line ?',
     ],
   },
   'disk-never-returns': {
