@@ -4,6 +4,7 @@ import type { User } from '../auth/permissions.ts'
 import type { Credentials } from '../auth/users.ts'
 import { expectGarbage, LARGE_BYTES } from '../io/heap.ts'
 import { type HttpRequest, type HttpResponse, REQUEST_STALLED_MS } from '../io/http.ts'
+import { Loan } from '../protocol/buffer-pool.ts'
 import { textOf } from '../protocol/latin1.ts'
 import type { ClientState } from '../server/requests/writes.ts'
 import type { Actor } from '../server/service/audit.ts'
@@ -185,7 +186,7 @@ export class HttpCall {
 
   /**
    * Reads the body. If it is too long or does not fit in memory, replies with an error and does not
-   * call `done`. The memory stays reserved until `done` returns.
+   * call `done`. The memory stays reserved until `done` returns, and valid until the reply is sent.
    * @param beforeError Runs before such an error is sent, and then calls `send`.
    */
   body(
@@ -244,8 +245,15 @@ export class HttpCall {
     request.on('data', take)
     if (announcedBytes < TURN_BYTES_MIN) read()
     else awaitTurn(announcedBytes)
-    request.once('end', () => end(() => done(Buffer.concat(chunks, bytes))))
+    request.once('end', () => end(() => done(this.join(chunks))))
     request.once('close', () => end(() => {}))
+  }
+
+  /** Like `Buffer.concat`, in memory that is reused once the reply has been sent. Long buffers are costly to collect. */
+  join(parts: readonly Buffer[]): Buffer {
+    const loan = Loan.join(parts)
+    if (loan.length > UNCOUNTED_BYTES) this.response.once('finish', () => loan.release())
+    return loan.bytes
   }
 
   #shortenTimeout(budget: Budget): void {

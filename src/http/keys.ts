@@ -4,11 +4,13 @@ import { whyNotOwn } from '../auth/permissions.ts'
 import type { WatchEvent } from '../client/api.ts'
 import { httpDate, REQUEST_STALLED_MS } from '../io/http.ts'
 import { isLoopback, isOnThisMachine, splitAddress } from '../io/io.ts'
+import { LINE_END } from '../protocol/bytes.ts'
 import { fitsCommand, keyCommand, NO_OPTIONS, needsBase64 } from '../protocol/commands/commands.ts'
 import { refusedSet } from '../protocol/commands/refused-sets.ts'
 import type { StoreVerb, Verb } from '../protocol/commands/table.ts'
 import type { ReplyError } from '../protocol/memcached/replies.ts'
 import { canonicalFlags, canonicalUint64, RELATIVE_EXPTIME_MAX } from '../protocol/numbers.ts'
+import { isLarge } from '../server/keystore/item.ts'
 import type { WriteOutcome } from '../server/peers/peer-outcomes.ts'
 import type { Items } from '../server/read/read-view.ts'
 import { waiterOf } from '../server/requests/writes.ts'
@@ -183,7 +185,7 @@ class Keys {
   #answer(call: HttpCall, items: Items | string, preconditions = preconditionsOf(call)): void {
     if (typeof items === 'string') return call.fail('notRead', items)
     const store = this.#store
-    const item = items.get(call.parameter, Math.floor(this.#wallMs() / 1000))
+    const item = items.look(call.parameter, Math.floor(this.#wallMs() / 1000))
     store.stats.read(call.parameter, item !== undefined)
     if (!item) return call.fail('notFound', NO_KEY)
     const tag = `"${item.casUnique}"`
@@ -193,7 +195,8 @@ class Keys {
     const headers = ['ETag', tag, TTL_HEADER, String(leftS)]
     if (leftS >= 0) headers.push('Expires', httpDate(this.#unixMs() + 1000 * leftS))
     if (failed === 'noneMatch') return call.reply(304, headers)
-    call.reply(200, [...BYTES, ...headers, FLAGS_HEADER, String(item.flags)], item.value)
+    const value = isLarge(item.value.length) ? item.value : call.join([item.value])
+    call.reply(200, [...BYTES, ...headers, FLAGS_HEADER, String(item.flags)], value)
   }
 
   put(call: HttpCall): void {
@@ -208,7 +211,7 @@ class Keys {
         const verb = verbFor(condition)
         const options = keepsExpiry && verb !== 'add' ? ['keep'] : []
         const words = [flags, exptime, body.length, ...unique, ...options]
-        return keyCommand(verb, call.parameter, words, body)
+        return call.join([keyCommand(verb, call.parameter, words), body, LINE_END])
       })
     const { match, noneMatch } = preconditionsOf(call)
     const beforeError = (send: () => void) =>
