@@ -9,6 +9,7 @@ import {
   type Retryable,
 } from '../client/cluster/retry.ts'
 import type { WriteNumber } from '../client/cluster/sequencer.ts'
+import type { Loan } from '../protocol/buffer-pool.ts'
 import { type Reply, Slot } from '../server/memcached/slots.ts'
 import type { SharedRoute } from './shared-route.ts'
 import type { Charge, Share } from './window.ts'
@@ -51,7 +52,7 @@ export type OperationKind = 'read' | 'write' | 'loggedRead'
 export class Operation extends Slot implements Exchange, Retryable, Charge {
   /** The request, in the text protocol: `text` followed by `body`. */
   text: string
-  body: Buffer | null = null
+  body: Loan | null = null
   /** The hash of its key; null if it concerns all shards. */
   hash: number | null
   kind: OperationKind
@@ -137,7 +138,7 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
 
   writeTo(output: RequestOutput, nowMs: number): void {
     noteSent(this, nowMs)
-    output.add(this.onceLine + this.text, this.body)
+    output.add(this.onceLine + this.text, this.body?.bytes ?? null)
   }
 
   onValueStart(header: ValueHeader): void {
@@ -182,6 +183,13 @@ export class Operation extends Slot implements Exchange, Retryable, Charge {
   /** Keeps only its last key. @returns an operation for each of the other keys. */
   split(): Operation[] {
     return []
+  }
+
+  /** Call it once it will not be sent again. Only a success proves that no link still has the bytes to send. */
+  releaseBody(): void {
+    const isStored = this.line === 'STORED' || this.line.startsWith('HD')
+    if (isStored && this.outstandingCount === 0) this.body?.release()
+    this.body = null
   }
 
   /** The client's reply. Called once, in request order. */

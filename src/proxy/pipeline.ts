@@ -488,7 +488,8 @@ export class Pipeline implements OperationOwner {
       this.#data.hold(first, 0)
       this.#owner.onSettled(first, first.line, nowMs)
       // A lane or a link may refer to it for long.
-      first.later = first.body = null
+      first.later = null
+      first.releaseBody()
       first.data = first.text = ''
     }
   }

@@ -3,6 +3,7 @@
  * passed on, because a link needs a reply to every request; the proxy suppresses the reply instead.
  */
 
+import { Loan } from '../protocol/buffer-pool.ts'
 import { LF, SPACE } from '../protocol/bytes.ts'
 import { hashOfCommand } from '../protocol/commands/command-shard.ts'
 import { keyWord } from '../protocol/commands/commands.ts'
@@ -24,7 +25,7 @@ const BODY_BYTES_MIN = 4 * 1024
 export function withBytes(operation: Operation, bytes: Buffer): Operation {
   operation.bytes += bytes.length
   if (bytes.length < BODY_BYTES_MIN) operation.text += bytes.toString('latin1')
-  else operation.body = Buffer.from(bytes)
+  else operation.body = Loan.join([bytes])
   return operation
 }
 
