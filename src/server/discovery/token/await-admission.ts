@@ -1,7 +1,6 @@
 /** Makes a server without data wait until its token cluster would admit it, because it could serve nothing. */
 import { asError, sleep } from '../../../io/io.ts'
 import type { Logger } from '../../../io/logger.ts'
-import type { HeldPort } from '../../options.ts'
 import { SettingError } from '../../setting-error.ts'
 import type { AddressChoice } from './address-rules.ts'
 import { checkJoin, type Joiner } from './join-checks.ts'
@@ -15,7 +14,8 @@ export type Applicant = Omit<Joiner, 'peer' | 'sip'> & {
   readonly ownAddress: OwnAddress
   /** Is told what the server waits for, whenever that changes. */
   readonly onWaiting?: (why: string) => void
-  readonly heldPort?: HeldPort | undefined
+  /** See `HeldPort`. */
+  readonly heldPort?: { servedMsAgo(): number; recordServed(): void } | undefined
 }
 
 /** Each attempt chooses the address again. @throws Error if the settings do not fit, or the port is taken. */
