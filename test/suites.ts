@@ -67,6 +67,7 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/volatile/persistent-sessions',
     'e2e/key-forms',
     'e2e/key-defaults',
+    'e2e/pipelined-commands',
   ],
   shards: [
     'simulation/shards/stories',

@@ -8,7 +8,6 @@ export const DASH = 45
 export const ZERO = 48
 export const NINE = 57
 export const LOWER_A = 97
-export const LOWER_D = 100
 export const LOWER_E = 101
 export const LOWER_G = 103
 export const LOWER_M = 109

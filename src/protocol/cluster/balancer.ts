@@ -65,7 +65,6 @@ const MEMBER_NOTE = {
   ...NOTED,
   voter: isBoolean,
 }
-export type MemberNote = Shaped<typeof MEMBER_NOTE>
 
 /** The fields of a report that change between registrations, and those that identify it. */
 const ACK = {

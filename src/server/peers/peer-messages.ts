@@ -253,6 +253,7 @@ export type ListResp = MessageOf<PeerShapes, 'listResp'>
 const SHARD_MEMBER = { ...SERVER_ADDRESS, voter: isBoolean }
 export type ShardMember = Shaped<typeof SHARD_MEMBER>
 
+/** The part of a view that changes often. The indexes tell whether the rest has changed. */
 const SHARD_SUMMARY = {
   /** The id of the shard's group. */
   group: isName,
@@ -264,8 +265,6 @@ const SHARD_SUMMARY = {
   /** Sequence number of the last applied `flush_all`. */
   flush: isCount,
 }
-/** The part of a view that changes often. The indexes tell whether the rest has changed. */
-export type ShardSummary = Shaped<typeof SHARD_SUMMARY>
 
 const SHARD_VIEW = {
   ...SHARD_SUMMARY,

@@ -39,7 +39,16 @@ const temporary = mkdtempSync(join(directory, 'tmp-'))
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 function bench(
-  program: 'failover' | 'growth' | 'main' | 'pages' | 'pair' | 'profile' | 'restarts' | 'shards',
+  program:
+    | 'commands'
+    | 'failover'
+    | 'growth'
+    | 'main'
+    | 'pages'
+    | 'pair'
+    | 'profile'
+    | 'restarts'
+    | 'shards',
   ...args: string[]
 ) {
   const path = join(ROOT, 'bench', `${program}.ts`)
@@ -202,6 +211,18 @@ longDescribe('the tables of the manual', () => {
       expect(readdirSync(temporary)).toEqual([])
     },
     120_000,
+  )
+
+  test.skipIf(missing.includes('memcached'))(
+    'a command is timed in each table',
+    async () => {
+      const args = ['--rows', '^incr$|get, 100 bytes', '--turns', '1', '--turn-ms', '100']
+      const { stdout } = await bench('commands', ...args)
+      expect(stdout.match(/^\| incr (\| [\d.]+ \| [\d.]+ \([\d.]+\) ){2}\|$/gm)).toHaveLength(4)
+      expect(stdout.match(/^\| .*: get, 100 bytes \| [\d.]+ \| [\d.]+ \(/gm)).toHaveLength(7)
+      expect(readdirSync(temporary)).toEqual([])
+    },
+    180_000,
   )
 
   test.skipIf(missing.includes('memcached'))(

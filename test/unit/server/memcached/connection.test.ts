@@ -346,6 +346,17 @@ describe('a batch of plain sets', () => {
   const written = (client: ConnectionHarness) =>
     client.store.writes.map(({ command }) => command.toString())
 
+  test('may consist of meta sets, up to one that is not plain', () => {
+    const client = takingClient()
+    client.receive(
+      'ms a 1 c\r\nv\r\nms b 1 q\r\nv\r\nms c 1 c k\r\nv\r\nms d 1 ME\r\nv\r\nms e 1\r\n',
+    )
+    expect(written(client)).toEqual([sets('a', 'b', 'c'), 'add d 0 0 1\r\nv\r\n'])
+    client.store.finishWrite({ kind: 'applied', reply: 'STORED', index: 12 })
+    client.receive('v\r\n')
+    expect(client.settle()).toBe('HD c10\r\nHD c12 kc\r\nHD\r\nHD\r\n')
+  })
+
   test('is one write, with a reply for each set', () => {
     const client = takingClient()
     client.receive(`${sets('a', 'b', 'c')}delete a\r\n${sets('d')}`)
