@@ -133,6 +133,7 @@ async function serve(
     if (flags.pidfile !== undefined) writePidFile(logger, resolve(flags.pidfile))
   }
   const heldPort = areSocketsKept ? startWatch?.port : undefined
+  const hasLostData = Boolean(startedEmptyIn?.())
   let restart: Restart | undefined
   const { server, httpPort: port } = await runServer(
     path === null ? flags : { hport: 0, ...flags },
@@ -151,7 +152,7 @@ async function serve(
           assertFree(hport ? [...ownAddresses, { host: hip, port: hport }] : ownAddresses, ownPath),
         areSocketsKept,
         heldPort,
-        hasLostData: Boolean(startedEmptyIn?.()),
+        hasLostData,
         backlog: flags.listenBacklog,
         idleTimeoutMs: 1_000 * idleTimeoutS(flags),
       },
@@ -181,7 +182,7 @@ async function serve(
           logger,
           onWaiting,
           onLate,
-          heldPort,
+          heldPort: hasLostData ? undefined : heldPort,
           ...start,
         })
         return { ...found, preloaded }

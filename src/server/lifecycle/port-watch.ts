@@ -34,11 +34,9 @@ export async function readPortHistory(
   hasJoined: boolean,
 ): Promise<PortHistory> {
   const { io, directory, heldPort, hasLostData } = options
-  const mark = await isMarkedStale(io.disk, directory, PORT_MARK)
-  const isStale = mark ?? (hasLostData ? false : null)
-  // Without data, the record may only say when the wait for admission began.
-  const servedMsAgo = mark === null && hasLostData ? undefined : heldPort?.servedMsAgo()
-  const servedMs = io.clock.monotonicMs() - (servedMsAgo ?? Number.POSITIVE_INFINITY)
+  const isStale =
+    (await isMarkedStale(io.disk, directory, PORT_MARK)) ?? (hasLostData ? false : null)
+  const servedMs = io.clock.monotonicMs() - (heldPort?.servedMsAgo() ?? Number.POSITIVE_INFINITY)
   const mayHaveRebooted = isStale === false && !options.standalone && !Number.isFinite(servedMs)
   const bootedMsAgo = mayHaveRebooted ? await heldPort?.bootedMsAgo() : undefined
   const bootedMs = io.clock.monotonicMs() - (bootedMsAgo ?? Number.POSITIVE_INFINITY)

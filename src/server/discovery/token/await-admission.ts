@@ -14,7 +14,7 @@ export type Applicant = Omit<Joiner, 'peer' | 'sip'> & {
   readonly ownAddress: OwnAddress
   /** Is told what the server waits for, whenever that changes. */
   readonly onWaiting?: (why: string) => void
-  /** See `HeldPort`. */
+  /** See `HeldPort`. Omit it if the server has lost its data, because a record would then hide a closed port. */
   readonly heldPort?: { servedMsAgo(): number; recordServed(): void } | undefined
 }
 

@@ -218,7 +218,7 @@ export class Machine extends ServerProcess {
     if (identity?.clusterId) return
     // A clone may have crashed between saving a new ID and starting with that ID.
     if (identity) this.noteId(identity.serverId)
-    const heldPort = this.holdsPort ? this.#heldPort(io) : undefined
+    const heldPort = this.holdsPort && !this.#hasHadData ? this.#heldPort(io) : undefined
     await retryJoinCheck({ io, ...role, ...ANY_SETTINGS, heldPort }, this.logger())
   }
 }
