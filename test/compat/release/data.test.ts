@@ -51,11 +51,17 @@ describe.skipIf(!canRunPages())('stored data', { timeout: TEST_MS }, () => {
   describe.each(Object.entries(RELEASES))('%s', (release, { stores, ...facts }) => {
     const stored = (name: string): string => unzipRelease(`${release}/${name}.gz`).toString()
 
-    async function expectItems(sandbox: Sandbox, store: StoredStore): Promise<void> {
+    async function expectItems(
+      sandbox: Sandbox,
+      store: StoredStore,
+      cache?: string,
+    ): Promise<void> {
       await awaitService(sandbox, store)
       await sandbox.run(`client export export.jsonl --force ${store.access}`)
       const exported = readFileSync(join(sandbox.directory, 'export.jsonl'), 'utf8')
-      expect(itemsIn(exported, facts.laterFields)).toEqual(itemsIn(stored(`${store.name}.jsonl`)))
+      const stays = (item: string): boolean => !cache || !item.includes(`["key","${cache}`)
+      const expected = itemsIn(stored(`${store.name}.jsonl`)).filter(stays)
+      expect(itemsIn(exported, facts.laterFields).filter(stays)).toEqual(expected)
     }
 
     // Resharding takes both cores.
@@ -72,7 +78,7 @@ describe.skipIf(!canRunPages())('stored data', { timeout: TEST_MS }, () => {
 
         await sandbox.killAll()
         for (const command of commands) sandbox.start(command)
-        await expectItems(sandbox, store)
+        await expectItems(sandbox, store, store.cache)
         await sandbox.run(`status --wait --timeout ${START_MS} ${access}`)
         const config = await sandbox.run(`config ${access}`)
         for (const line of settings) expect(`\n${config}`).toContain(`\n${line}`)

@@ -14,6 +14,8 @@ export interface StoredStore {
   readonly hasSpare?: boolean
   /** It was killed on its way to this many shards. */
   readonly shardCount?: number
+  /** The prefix of the keys that this version removes after an outage. */
+  readonly cache?: string
   /** The beginnings of lines that `raftcached config` prints. */
   readonly settings?: readonly string[]
 }
@@ -109,7 +111,10 @@ export const RELEASES: Readonly<Record<string, Release>> = {
     ],
   },
   '5ed72ac': {
-    stores: [{ ...dedicated(6), hasSpare: true, settings: ['cache-mode: on'] }, single('-m 2')],
+    stores: [
+      { ...dedicated(6), hasSpare: true, cache: 'page:', settings: ['cache-mode: on'] },
+      { ...single('-m 2'), cache: 'page:' },
+    ],
   },
   a38a0b3: {
     stores: [
