@@ -4,6 +4,7 @@ import { whyNotOwn } from '../auth/permissions.ts'
 import type { WatchEvent } from '../client/api.ts'
 import { httpDate, REQUEST_STALLED_MS } from '../io/http.ts'
 import { isLoopback, isOnThisMachine, splitAddress } from '../io/io.ts'
+import { Loan } from '../protocol/buffer-pool.ts'
 import { LINE_END } from '../protocol/bytes.ts'
 import { fitsCommand, keyCommand, NO_OPTIONS, needsBase64 } from '../protocol/commands/commands.ts'
 import { refusedSet } from '../protocol/commands/refused-sets.ts'
@@ -111,8 +112,8 @@ function redirectTarget({ request: { url = '/' }, parameter: key }: HttpCall): s
   return query === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${query}`
 }
 
-/** Builds the command of a write, which takes effect only if the condition holds. */
-type CommandFor = (condition: Precondition) => Buffer
+/** Builds the parts of a write's command, which takes effect only if the condition holds. */
+type CommandFor = (condition: Precondition) => readonly Buffer[]
 
 class Keys {
   readonly #store: ClientStore
@@ -211,7 +212,7 @@ class Keys {
         const verb = verbFor(condition)
         const options = keepsExpiry && verb !== 'add' ? ['keep'] : []
         const words = [flags, exptime, body.length, ...unique, ...options]
-        return call.join([keyCommand(verb, call.parameter, words), body, LINE_END])
+        return [keyCommand(verb, call.parameter, words), body, LINE_END]
       })
     const { match, noneMatch } = preconditionsOf(call)
     const beforeError = (send: () => void) =>
@@ -237,9 +238,11 @@ class Keys {
     const verb = (['append', 'prepend'] as const).find((name) => call.query.has(name))
     if (!verb) return call.fail('invalid', WHICH_CHANGE)
     call.body(this.#store.itemSizeMax, (body) => {
-      this.#writeIf(call, (condition) =>
-        keyCommand(verb, call.parameter, [0, 0, body.length, ...comparing(condition)], body),
-      )
+      this.#writeIf(call, (condition) => [
+        keyCommand(verb, call.parameter, [0, 0, body.length, ...comparing(condition)]),
+        body,
+        LINE_END,
+      ])
     })
   }
 
@@ -248,13 +251,13 @@ class Keys {
     if (match || noneMatch) return call.fail('invalid', 'touch= takes no If-Match or If-None-Match')
     const exptime = call.query.get('touch') === '0' ? '0' : this.#exptimeOf(call, 'touch')
     if (exptime === null) return
-    this.#write(call, keyCommand('touch', call.parameter, [exptime]), { kind: 'none' })
+    this.#write(call, [keyCommand('touch', call.parameter, [exptime])], { kind: 'none' })
   }
 
   #line(call: HttpCall, verb: Verb, ...operands: string[]): void {
-    this.#writeIf(call, (condition) =>
+    this.#writeIf(call, (condition) => [
       keyCommand(verb, call.parameter, [...operands, ...comparing(condition)]),
-    )
+    ])
   }
 
   /** @returns null, after replying with an error, if the parameter is invalid. */
@@ -303,9 +306,15 @@ class Keys {
   }
 
   /** @param onConflict Called instead of answering if the condition does not hold. */
-  #write(call: HttpCall, command: Buffer, condition: Precondition, onConflict?: () => void): void {
+  #write(
+    call: HttpCall,
+    parts: readonly Buffer[],
+    condition: Precondition,
+    onConflict?: () => void,
+  ): void {
     const fail = ({ code, message }: ReplyError) => call.fail(code, message)
-    writeKey(this.#store, call, command, fail, ({ reply: line, item, index }) => {
+    const command = Loan.join(parts)
+    writeKey(this.#store, call, command.bytes, fail, ({ reply: line, item, index }) => {
       const unique = item?.casUnique ?? index
       const isConflict = line === 'EXISTS' || line === 'NOT_FOUND' || line === 'NOT_STORED'
       const isJoin = call.request.method === 'POST'
@@ -313,6 +322,7 @@ class Keys {
       else if (isConflict && onConflict) onConflict()
       else answerApplied(call, line, `"${unique}"`, condition)
     })
+    command.release()
   }
 }
 

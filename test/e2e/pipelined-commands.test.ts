@@ -36,9 +36,11 @@ function converse(port: number, requests: string): Promise<string> {
 }
 
 test('a pipeline is answered like its requests one by one', async () => {
-  const [reference, logged, volatile] = await Promise.all(
-    [[], [], VOLATILE].map((flags) => startStandalone(...flags)),
-  )
+  const [reference, logged, volatile] = await Promise.all([
+    startStandalone(),
+    startStandalone(),
+    startStandalone(...VOLATILE),
+  ])
   const property = fc.asyncProperty(fc.array(request, { minLength: 30 }), async (requests) => {
     let expected = ''
     for (const each of requests) expected += await converse(reference.port, each)
@@ -56,6 +58,16 @@ test('a get and touch sets the expiry of a cached item, and counts as a touch', 
   )
   expect(replies).toMatch(/^STORED\r\nVALUE a 1 1\r\nx\r\nEND\r\nEND\r\nHD t(500|499)\r\n$/)
   expect(await served.stats()).toMatchObject({ cmd_touch: '2', touch_hits: '1', touch_misses: '1' })
+})
+
+test('contended conditional HTTP writes keep no buffer for each attempt', async () => {
+  const port = await freePorts(1)
+  const served = await startStandalone('--hport', `${port}`)
+  const request = { method: 'PUT', body: 'x'.repeat(3_000), headers: { 'If-None-Match': '"1"' } }
+  const put = () => fetch(`http://127.0.0.1:${port}/v1/keys/a`, request)
+  const replies = await Promise.all(Array.from({ length: 40 }, put))
+  expect(replies.map(({ status }) => status)).toContain(204)
+  expect(served.log).not.toContain('MaxListenersExceededWarning')
 })
 
 test.each([[[]], [VOLATILE]])(
