@@ -95,3 +95,8 @@ describe('key prefixes before the first colon', () => {
     expect(lines).toContain('PREFIX 5 get 2 hit 2 set 0 del 0')
   })
 })
+
+test('a prefix with a line break is not listed', () => {
+  const stats = wrote([`delete ${btoa('x\r\nEND\r\ny:k')} base64`, 'DELETED'])
+  expect(stats.detail).toBe('END\r\n')
+})
