@@ -41,7 +41,6 @@ import {
   getParts,
   MetaRead,
   metaWrite,
-  plainSet,
   RefusedSet,
   type Retrieval,
   SingleGet,
@@ -149,7 +148,7 @@ export class ProxyConnection extends ClientSocket implements PipelineOwner {
       if (key !== null) return this.#add(new SingleGet('get', key), nowMs)
     }
     if (chunk[0] === LOWER_S && !this.isPaused && this.#hasRoom()) {
-      if (this.#text.countSets(chunk, 1) === 1) return this.#add(plainSet(chunk), nowMs)
+      if (this.#text.countSets(chunk, 1) === 1) return this.#add(classicWrite(chunk, false), nowMs)
     }
     this.decoder.push(chunk)
     this.takeRequests(nowMs)

@@ -4,11 +4,11 @@
  */
 
 import { Loan } from '../protocol/buffer-pool.ts'
-import { LF, SPACE } from '../protocol/bytes.ts'
+import { LF } from '../protocol/bytes.ts'
 import { hashOfCommand } from '../protocol/commands/command-shard.ts'
 import { keyWord } from '../protocol/commands/commands.ts'
 import { REFUSED_FLAG } from '../protocol/commands/refused-sets.ts'
-import { hashOf, hashOfBytes } from '../protocol/key-hash.ts'
+import { hashOf } from '../protocol/key-hash.ts'
 import { errorReplyOf, OUTCOME_UNKNOWN } from '../protocol/memcached/error-replies.ts'
 import { type MetaGet, type MetaRequest, PEEK_FLAG } from '../protocol/memcached/meta.ts'
 import type { Keys } from '../server/memcached/keys.ts'
@@ -68,14 +68,6 @@ export class RefusedSet extends Operation {
   override encode(): Reply {
     return this.#reply
   }
-}
-
-/** The fast path of `classicWrite`, for a `set` whose key is not encoded. */
-export function plainSet(command: Buffer): Operation {
-  const keyStart = 'set '.length
-  let keyEnd = keyStart
-  while (command[keyEnd] !== SPACE) keyEnd++
-  return withBytes(new Operation('', hashOfBytes(command, keyStart, keyEnd), 'write'), command)
 }
 
 // ---------------------------------------------------------------- get, gat

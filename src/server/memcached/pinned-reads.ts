@@ -11,7 +11,7 @@
  *
  * A retried numbered write can pin reads too, because the position is that of its new copy in the log.
  */
-import { parseOptions } from '../../protocol/commands/commands.ts'
+import { WIN } from '../../protocol/memcached/meta.ts'
 import type { Request } from '../../protocol/memcached/requests.ts'
 import { STALE } from '../keystore/item.ts'
 import type { OverlapView, ReadView } from '../read/read-view.ts'
@@ -31,7 +31,6 @@ interface Read {
 
 /** A value may always grow to this size: its request is charged as much. */
 const FREE_BYTES = 1_024
-const WIN = parseOptions(['win'], 0)
 
 const PREFIX = 'the read could not be executed before a later write on this connection'
 export const WHY_SKIPPED = `${PREFIX}, because this server fell behind or the key moved: try again`
