@@ -156,9 +156,11 @@ export class PortWatch {
   }
 
   #recordServed(): void {
-    if (!this.#gateway.isWritable || this.#gateway.missed.isAny) return
-    this.#options.heldPort?.recordServed()
-    this.#recorded = 'served'
+    if (this.#gateway.missed.isAny) return
+    if (this.#gateway.isWritable) {
+      this.#options.heldPort?.recordServed()
+      this.#recorded = 'served'
+    } else if (this.#recorded === 'served') this.#recorded = null // `updateMark` records the return
   }
 
   /** This process has been frozen, so its clients may have given up on it. */
