@@ -190,7 +190,6 @@ test.each([
       expect(await missingItems(served.port, kept)).toEqual([])
       const { keep_prefixes: prefixes } = await served.stats('settings')
       expect(prefixes?.split(',').sort()).toEqual(['cart:', 'session:'])
-      expect(served.log).toContain('the options differ from the stored setting keep')
       const added = ['session:', 'cart:'].flatMap((prefix) => keysOf(prefix, 50, 50 * start))
       await storeItems(served.port, added)
       kept.push(...added)

@@ -3,6 +3,7 @@
  * of the lists, and growth into a cluster. The cache must open sessions, store items and expire them
  * while the disk stalls. It must hold no kept item, and return no old value.
  */
+import { hasDisposableCache } from '../../../../src/server/keystore/emptying.ts'
 import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
 import type { Dice } from '../../../support/random.ts'
 import { whyDifferent } from '../checks/convergence.ts'
@@ -222,16 +223,21 @@ export class VolatileRun {
   /** Such a session outlasts a power loss, and a switch to or from a cache on disk. Its logout does too. */
   async #persistSessions(): Promise<void> {
     const { cluster, ask } = this.#standalone
-    const restart = (): Promise<void> => {
+    const restart = async (): Promise<boolean> => {
       const persists = cluster.world.chance(0.7)
-      return this.#restart(undefined, persists, persists)
+      await this.#restart(undefined, persists, persists)
+      return persists
     }
     const [staying, leaving] = [`${POSSIBLE}in${this.#count++}`, `${POSSIBLE}out${this.#count++}`]
     await restart()
     await ask(set(staying, 'in'), set(leaving, 'in'), `delete ${leaving}\r\n`)
-    await restart()
+    const persists = await restart()
+    const config = this.#standalone.server.replica?.raft.config
+    // Without the option it is cache, which the closed port has outdated.
+    const isEmptied = !persists && config !== undefined && hasDisposableCache(config)
     const reply = await ask(`mg ${staying} v\r\nmg ${leaving} v\r\n`)
-    if (reply !== 'VA 2 in EN') fail('a possible session survives a restart', reply)
+    if (reply !== (isEmptied ? 'EN EN' : 'VA 2 in EN'))
+      fail('a possible session survives a restart', reply)
   }
 
   async #changeLists(keep = this.#standalone.cluster.world.pick(KEEP_LISTS)): Promise<void> {

@@ -223,7 +223,7 @@ export const SHARD_BUGS: Bugs = {
     edit: [
       'server/keystore/state-machine.ts',
       'if (beginsTerm) {',
-      "if (beginsTerm) { this.#put('stray', { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0, value: NO_BYTES })",
+      "if (beginsTerm) { this.#put('stray', { flags: 0, expiresAtMs: 0, casUnique: 1, marks: 0 }, wholeOf(NO_BYTES), null)",
     ],
     moreEdits: [['server/shards/migration/planner.ts', 'layout === null]', 'true]']],
   },

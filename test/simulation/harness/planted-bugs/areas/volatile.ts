@@ -201,9 +201,9 @@ export const VOLATILE_BUGS: Bugs = {
     plan: ['volatile'],
     trips: 'kept keys outlive the disk',
     edit: [
-      'server/maintenance/disk-failures.ts',
-      'abandonEntries()',
-      'abandonEntries(); this.#options.state.machine.items.clear()',
+      'server/cache/detached-items.ts',
+      'abandoned({ log }: Raft<LogEntry>): void {',
+      'abandoned({ log }: Raft<LogEntry>): void { this.#state.machine.items.clear();',
     ],
   },
   'volatile-unique-constant': {
