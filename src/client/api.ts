@@ -193,9 +193,9 @@ export type Change = (
  * A failed call rejects with a `StoreError`, whose `definite` is true if the call certainly had no
  * effect.
  *
- * Calls may run concurrently. Writes are sent in call order, and so are reads, but neither waits
- * for the other, and a retried call may be overtaken. In a sharded cluster, calls to different
- * shards are independent. Await a call if the next one depends on its effect.
+ * Calls on one key take effect in the order in which they were made, even if they are not awaited.
+ * Calls on different keys are independent. Local reads keep no order, and a write that has failed
+ * with an unknown outcome may still take effect after later calls.
  */
 export interface Client {
   /**
@@ -298,7 +298,8 @@ export interface Client {
    * times. An existing item keeps its flags and expiry unless `options` overrides them.
    * @param change Called once per attempt with the value, or null if there is none. Returns the new
    * value, null to delete the item, or undefined to leave it unchanged. It may be async; the
-   * timeout does not count the time that it waits.
+   * timeout does not count the time that it waits. Later calls on the key wait for it, except for
+   * those that it makes itself.
    * @returns the key's resulting value, or null.
    */
   update(key: string, change: Change, options?: WriteOptions | number): Promise<Buffer | null>

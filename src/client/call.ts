@@ -6,19 +6,31 @@ import { onceLineOf, type WriteNumber, type WriteSequencer } from './cluster/seq
 import type { StoreError } from './errors.ts'
 import type { Failure } from './failures.ts'
 import { ItemCollector, type RawItem } from './item-collector.ts'
+import type { Turn, TurnHolder } from './key-order.ts'
 import type { LibraryRequest } from './requests.ts'
 
-/** A call is `waiting` until a server may be tried, and `attempting` while it has an `attempt`. */
-export type CallState = 'waiting' | 'attempting' | 'backingOff' | 'settled'
+/**
+ * A call is `behind` while it waits for an earlier call on its key, `waiting` until a server may be
+ * tried, and `attempting` while it has an `attempt`.
+ */
+export type CallState = 'behind' | 'waiting' | 'attempting' | 'backingOff' | 'settled'
 
-export class Call implements Retryable {
+/** Where a call's result goes. */
+interface Outcome {
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: StoreError) => void
+  readonly onSettled: (turn: Turn) => void
+}
+
+export class Call implements Retryable, TurnHolder {
+  readonly owner: CallOwner
   readonly request: LibraryRequest
+  readonly turn: Turn
   readonly isWrite: boolean
   readonly timeoutMs: number
   deadlineMs: number
   readonly bytes: number
-  readonly resolve: (result: unknown) => void
-  readonly reject: (error: StoreError) => void
+  readonly outcome: Outcome
   signal: AbortSignal | undefined = undefined
   /** Removes the listener from `signal`. */
   forgetSignal: (() => void) | null = null
@@ -32,6 +44,8 @@ export class Call implements Retryable {
   /** The number of transient failures, and the last one. */
   failureCount = 0
   lastFailure: Failure | null = null
+  /** How often it was refused because its predecessor had not been applied. */
+  outOfOrderCount = 0
   /** When its backoff ends. */
   dueMs = 0
   /** Its neighbours in `PendingCalls`. */
@@ -39,19 +53,45 @@ export class Call implements Retryable {
   newer: Call | null = null
 
   constructor(
+    owner: CallOwner,
     request: LibraryRequest,
+    turn: Turn,
     timeoutMs: number,
     nowMs: number,
-    resolve: (result: unknown) => void,
-    reject: (error: StoreError) => void,
+    outcome: Outcome,
   ) {
+    this.owner = owner
     this.request = request
+    this.turn = turn
+    turn.holder = this
     this.isWrite = !request.isRead
     this.timeoutMs = timeoutMs
     this.deadlineMs = nowMs + timeoutMs
     this.bytes = request.text.length + (request.body?.length ?? 0)
-    this.resolve = resolve
-    this.reject = reject
+    this.outcome = outcome
+  }
+
+  resolve(result: unknown): void {
+    this.outcome.resolve(result)
+    this.outcome.onSettled(this.turn)
+  }
+
+  reject(error: StoreError): void {
+    this.outcome.reject(error)
+    this.outcome.onSettled(this.turn)
+  }
+
+  /** The unsettled calls before and after it that have the same key, and also read or write. */
+  get previous(): Call | null {
+    return (this.turn.previous?.holder ?? null) as Call | null
+  }
+
+  get next(): Call | null {
+    return (this.turn.next?.holder ?? null) as Call | null
+  }
+
+  onTurn(): void {
+    if (this.state === 'behind') this.owner.onTurn(this)
   }
 
   /** Ends the current attempt, if there is one. A reply to it is then late. */
@@ -63,8 +103,10 @@ export class Call implements Retryable {
   }
 }
 
-export interface AttemptOwner {
+export interface CallOwner {
   readonly numbers: WriteSequencer
+  /** The call may no longer have to wait for earlier calls. */
+  onTurn(call: Call): void
   /** @returns whether the line matches the call. If not, no later reply can be trusted. */
   onReply(
     attempt: Attempt,
@@ -85,16 +127,17 @@ export class Attempt extends ItemCollector implements Exchange {
   readonly call: Call
   readonly connection: ServerConnection
   state: AttemptState = 'queued'
-  readonly #owner: AttemptOwner
+  /** The sequence number of the write that must be applied before it; 0 for none. */
+  readonly #after: number
   /** The sequence number that it was sent with. */
   #number: WriteNumber | null = null
 
   /** Queues the call on the connection. */
-  constructor(call: Call, connection: ServerConnection, owner: AttemptOwner) {
+  constructor(call: Call, connection: ServerConnection) {
     super()
     this.call = call
     this.connection = connection
-    this.#owner = owner
+    this.#after = call.previous?.number?.number ?? 0
     call.attempt = this
     call.state = 'attempting'
     connection.send(this)
@@ -113,14 +156,15 @@ export class Attempt extends ItemCollector implements Exchange {
   }
 
   get needsRecord(): boolean {
-    return isInDoubt(this.call)
+    // A successor can name only a write that was recorded.
+    return isInDoubt(this.call) || (this.call.isWrite && this.call.next !== null)
   }
 
   onDiscarded(): void {
     const { call, state } = this
     call.outstandingCount--
     this.state = 'ended'
-    if (state === 'sent') this.#owner.onDiscarded(call)
+    if (state === 'sent') call.owner.onDiscarded(call)
   }
 
   writeTo(output: RequestOutput, nowMs: number): void {
@@ -128,23 +172,24 @@ export class Attempt extends ItemCollector implements Exchange {
     const { text, body } = call.request
     this.state = 'sent'
     noteSent(call, nowMs)
-    if (call.isWrite) call.number ??= this.#owner.numbers.next(nowMs)
+    if (call.isWrite) call.number ??= call.owner.numbers.next(nowMs)
     this.#number = call.number
+    const once = call.number ? onceLineOf(call.number, call.previous ? this.#after : 0) : ''
     // Copy the body: the program may modify it once the call settles, which can happen before the
     // socket has sent it.
-    output.add(call.number ? onceLineOf(call.number) + text : text, body && Buffer.from(body))
+    output.add(once + text, body && Buffer.from(body))
     if (body) output.add('\r\n', null)
   }
 
   protected onItems(reply: string, items: readonly RawItem[], statistics: readonly string[]): void {
     const { call, state } = this
-    const line = acceptedReply(call, reply)
+    const line = acceptedReply(call, reply, call.previous !== null)
     const isAwaited = this.isAwaited()
     call.outstandingCount--
     this.state = 'ended'
     if (state === 'superseded') {
-      if (isAwaited) this.#owner.onLateReply(call, line, items)
-    } else if (!this.#owner.onReply(this, line, items, statistics)) {
+      if (isAwaited) call.owner.onLateReply(call, line, items)
+    } else if (!call.owner.onReply(this, line, items, statistics)) {
       throw new ProtocolError('a reply does not match its request')
     }
   }

@@ -5,8 +5,12 @@
  * A StoreError is `definite` only if no server can have received the request, or if the server that
  * received it reported that it did nothing.
  *
- * Calls keep no order across retries, so a write that a server leaves unanswered is also sent to a
- * second server. One timer serves all pending calls.
+ * Calls on different keys keep no order, so a write that a server leaves unanswered is also sent to a
+ * second server. A call that has a predecessor on its key (key-order.ts) is sent only behind that
+ * call, on the same connection. A write then names its predecessor, so that the cluster refuses to
+ * apply it first. A read is repeated whenever its predecessor is, so that it sees no older state.
+ *
+ * One timer serves all pending calls.
  */
 import type { Io } from '../io/io.ts'
 import { MIB } from '../protocol/bytes.ts'
@@ -14,7 +18,7 @@ import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import { errorReplyOf, isProgress, newShardIn } from '../protocol/memcached/error-replies.ts'
 import { Alarm } from './alarm.ts'
 import { backoffMs } from './backoff.ts'
-import { Attempt, type AttemptOwner, Call } from './call.ts'
+import { Attempt, Call, type CallOwner } from './call.ts'
 import type { ConnectionLoss, Exchange, ServerConnection } from './cluster/connection.ts'
 import type { Directory } from './cluster/directory.ts'
 import { ReadCounts } from './cluster/read-gate.ts'
@@ -25,6 +29,7 @@ import { LANES, type LaneName, laneOf } from './cluster/servers.ts'
 import { ERROR_CODES, StoreError } from './errors.ts'
 import { type Failure, failureOf, mismatchOf, storeErrorOf } from './failures.ts'
 import type { RawItem } from './item-collector.ts'
+import type { Turn } from './key-order.ts'
 import { LoginError } from './login.ts'
 import { onAbort } from './on-abort.ts'
 import { PendingCalls } from './pending-calls.ts'
@@ -36,6 +41,9 @@ export const CALL_BYTES_MAX = 256 * MIB
 
 const ADVICE = 'it may have happened: read the key before you repeat it'
 
+/** After this many refusals, a write waits for its predecessor's result, because that may fail too. */
+const OUT_OF_ORDER_MAX = 2
+
 /** The slowest link speed assumed. */
 const SLOW_BYTES_PER_MS = 200
 
@@ -45,7 +53,7 @@ const SLOW_BYTES_PER_MS = 200
  */
 export type OwnerOf = (key: string, shard: number | null) => Caller
 
-export class Caller implements RouteOwner, AttemptOwner {
+export class Caller implements RouteOwner, CallOwner {
   readonly ordersWrites = false
   readonly readCounts = new ReadCounts()
   readonly numbers: WriteSequencer
@@ -57,6 +65,8 @@ export class Caller implements RouteOwner, AttemptOwner {
   /** Per lane, the calls in the state `waiting`, in call order. */
   #waiting: Record<LaneName, Call[]> = { reads: [], writes: [] }
   #backingOff: Call[] = []
+  /** Why a connection has failed to open, unless a server has replied since. */
+  #unreachable: Failure | null = null
   #isClosed = false
   #onIdle: (() => void) | null = null
   #onAllClosed: (() => void) | null = null
@@ -80,10 +90,16 @@ export class Caller implements RouteOwner, AttemptOwner {
     throw new StoreError(isLogin ? 'login' : 'unreachable', `connect: ${error.message}`)
   }
 
-  call<T>(request: LibraryRequest, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
+  call<T>(
+    request: LibraryRequest,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    turn: Turn,
+    onSettled: (turn: Turn) => void,
+  ): Promise<T> {
     return new Promise<unknown>((resolve, reject) => {
       const nowMs = this.#io.clock.monotonicMs()
-      const call = new Call(request, timeoutMs, nowMs, resolve, reject)
+      const call = new Call(this, request, turn, timeoutMs, nowMs, { resolve, reject, onSettled })
       call.signal = signal
       if (this.#admit(call, nowMs)) this.#send(call, nowMs)
     }) as Promise<T>
@@ -95,8 +111,8 @@ export class Caller implements RouteOwner, AttemptOwner {
    * @param isRedirect Whether a server named this shard as the key's owner.
    */
   #reissue(moved: Call, failure: Failure, isRedirect: boolean): void {
-    const { request, timeoutMs, deadlineMs, resolve, reject } = moved
-    const call = new Call(request, timeoutMs, deadlineMs - timeoutMs, resolve, reject)
+    const { request, turn, timeoutMs, deadlineMs, outcome } = moved
+    const call = new Call(this, request, turn, timeoutMs, deadlineMs - timeoutMs, outcome)
     call.signal = moved.signal
     call.refusalMs = moved.refusalMs
     call.lastFailure = failure
@@ -111,14 +127,16 @@ export class Caller implements RouteOwner, AttemptOwner {
 
   /** @returns false if the call has failed instead. */
   #admit(call: Call, nowMs: number): boolean {
-    const { request, signal, reject } = call
+    const { request, signal } = call
     if (signal?.aborted) {
-      reject(storeErrorOf(request, { code: 'aborted', why: 'aborted before it was sent' }, true))
+      call.reject(
+        storeErrorOf(request, { code: 'aborted', why: 'aborted before it was sent' }, true),
+      )
       return false
     }
     if (this.#calls.size >= CALLS_MAX || this.#calls.bytes + call.bytes > CALL_BYTES_MAX) {
       const why = `${this.#calls.size} calls of ${this.#calls.bytes} bytes are already pending: await some first`
-      reject(storeErrorOf(request, { code: 'busy', why }))
+      call.reject(storeErrorOf(request, { code: 'busy', why }))
       return false
     }
     this.#calls.add(call)
@@ -161,22 +179,54 @@ export class Caller implements RouteOwner, AttemptOwner {
 
   // ---------------------------------------------------------------- sending
 
+  onTurn(call: Call): void {
+    this.#send(call, this.#io.clock.monotonicMs())
+  }
+
   #send(call: Call, nowMs: number): void {
+    if (call.turn.blockedCount > 0) return call.become('behind')
     if (call.lastFailure && isTooLate(call, call.deadlineMs - nowMs)) {
       return this.#failEarly(call, call.lastFailure, nowMs)
     }
+    if (call.previous) return this.#follow(call, nowMs)
     const route = this.#route
     const lane = laneOf(call.request)
     // Do not overtake waiting calls. Only local reads may, because they use other connections.
     const isNext = call.request.isLocal || this.#waiting[lane].length === 0
     const connection = isNext ? route.choose(call.request, nowMs) : null
-    if (connection) new Attempt(call, connection, this)
-    else {
+    if (connection) {
+      new Attempt(call, connection)
+      this.#follow(call.next, nowMs)
+    } else {
       call.become('waiting')
       this.#waiting[lane].push(call)
       this.#alarm.schedule(route.servers.nextRetryMs(nowMs), nowMs)
     }
     route.refresher.poll(nowMs)
+  }
+
+  /** Sends a call and its successors behind its predecessor, as far as they can keep their order. */
+  #follow(first: Call | null, nowMs: number): void {
+    for (let call = first; call?.owner === this; call = call.next) {
+      if (call.isWrite && call.state === 'attempting') return
+      call.become('behind')
+      const connection = this.#connectionBehind(call, call.previous as Call, nowMs)
+      if (connection) new Attempt(call, connection)
+      else if (call.isWrite || call.next?.state !== 'attempting') return
+    }
+  }
+
+  /** @returns null if the call must wait until `previous` is sent again or has settled. */
+  #connectionBehind(call: Call, previous: Call, nowMs: number): ServerConnection | null {
+    const connection = previous.owner === this ? previous.attempt?.connection : null
+    if (call.turn.blockedCount > 0 || !connection?.acceptsRequests()) return null
+    if (!call.isWrite) return connection
+    if (call.outOfOrderCount >= OUT_OF_ORDER_MAX) return null
+    if (call.lastFailure && isTooLate(call, call.deadlineMs - nowMs)) return null
+    if (!isInDoubt(previous)) previous.number ??= this.numbers.next(nowMs)
+    if (!previous.number) return null
+    if (this.numbers.continues(previous.number)) call.number ??= this.numbers.next(nowMs)
+    return call.number?.session === previous.number.session ? connection : null
   }
 
   #failEarly(call: Call, { code, why }: Failure, nowMs: number): void {
@@ -215,6 +265,8 @@ export class Caller implements RouteOwner, AttemptOwner {
     call.become('backingOff')
     call.lastFailure = failure
     call.failureCount++
+    // Its predecessor sets the pace.
+    if (call.previous) return this.#follow(call, nowMs)
     call.dueMs = nowMs + backoffMs(call.failureCount, this.#io.random)
     this.#backingOff.push(call)
     this.#alarm.schedule(call.dueMs, nowMs)
@@ -231,8 +283,9 @@ export class Caller implements RouteOwner, AttemptOwner {
   ): boolean {
     const result = call.request.readReply(line, items, statistics)
     if (result !== UNEXPECTED) {
-      this.#end(call)
-      call.resolve(result)
+      // An earlier read is being repeated, and may see a newer state than this one has.
+      if (!call.isWrite && call.previous) call.become('behind')
+      else this.#succeed(call, result)
       return true
     }
     const reply = errorReplyOf(line)
@@ -242,6 +295,12 @@ export class Caller implements RouteOwner, AttemptOwner {
     }
     const failure = failureOf(reply, call.request, connection.server)
     const nowMs = this.#io.clock.monotonicMs()
+    if (reply.kind === 'outOfOrder') {
+      noteRefusal(call, reply)
+      call.outOfOrderCount++
+      this.#resend([call])
+      return true
+    }
     const decision = afterRefusal(call, reply, nowMs)
     if (call.request.isLong && isProgress(reply)) call.deadlineMs = nowMs + call.timeoutMs
     if (reply.kind === 'sessionOver' && call.number) this.numbers.onSessionExpired(call.number)
@@ -263,8 +322,7 @@ export class Caller implements RouteOwner, AttemptOwner {
       if (reply) noteRefusal(call, reply)
       return
     }
-    this.#end(call)
-    call.resolve(result)
+    this.#succeed(call, result)
   }
 
   onDiscarded(call: Call): void {
@@ -288,7 +346,9 @@ export class Caller implements RouteOwner, AttemptOwner {
 
   onOpen(): void {}
 
-  onReplies(): void {}
+  onReplies(): void {
+    this.#unreachable = null
+  }
 
   onRoom(): void {
     this.#sendWaiting()
@@ -316,7 +376,10 @@ export class Caller implements RouteOwner, AttemptOwner {
     for (const { call } of attemptsIn(unsent)) {
       call.lastFailure = { code: isLoginRefused ? 'login' : 'unreachable', why }
       if (isLoginRefused) this.#fail(call, call.lastFailure)
-      else again.push(call)
+      else {
+        this.#unreachable = call.lastFailure
+        again.push(call)
+      }
     }
     if (this.#calls.size > 0) this.#route.refresher.soon()
     this.#resend(again)
@@ -369,6 +432,9 @@ export class Caller implements RouteOwner, AttemptOwner {
 
   #expire(call: Call): void {
     const { attempt, timeoutMs, lastFailure } = call
+    // A call that has waited for an earlier call has made no attempt of its own.
+    const isUntried = attempt !== null || call.state === 'behind'
+    const failure = lastFailure ?? (isUntried ? this.#unreachable : null)
     const route = this.#route
     const server = `server ${attempt?.connection.server}`
     if (attempt?.state === 'sent') {
@@ -376,9 +442,12 @@ export class Caller implements RouteOwner, AttemptOwner {
       const advice = call.isWrite ? `: ${ADVICE}` : ''
       const before = lastFailure ? `; before that: ${lastFailure.why}` : ''
       this.#fail(call, { code: 'timeout', why: `${what}${advice}${before}` })
-    } else if (lastFailure) {
-      const why = route.explain(`${lastFailure.why} (tried for ${timeoutMs} ms)`)
-      this.#fail(call, { code: lastFailure.code, why })
+    } else if (failure) {
+      const why = route.explain(`${failure.why} (tried for ${timeoutMs} ms)`)
+      this.#fail(call, { code: failure.code, why })
+    } else if (call.state === 'behind') {
+      const why = `an earlier call on the same key took more than ${timeoutMs} ms: try again later`
+      this.#fail(call, { code: 'timeout', why }, true)
     } else if (attempt) {
       const why = route.explain(`${server} accepted no request within ${timeoutMs} ms`)
       this.#fail(call, { code: 'timeout', why }, true)
@@ -393,6 +462,11 @@ export class Caller implements RouteOwner, AttemptOwner {
     const isUnknown = isInDoubt(call)
     const why = isUnknown ? `aborted after it was sent: ${ADVICE}` : 'aborted by its signal'
     this.#fail(call, { code: 'aborted', why }, !isUnknown)
+  }
+
+  #succeed(call: Call, result: unknown): void {
+    this.#end(call)
+    call.resolve(result)
   }
 
   #fail(call: Call, failure: Failure, definite?: boolean): void {

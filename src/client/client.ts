@@ -34,6 +34,7 @@ import { Caller } from './caller.ts'
 import { Directory } from './cluster/directory.ts'
 import { StoreError } from './errors.ts'
 import { INSPECT, type Inspector, type ItemState, inspectRequest } from './inspect.ts'
+import { KeyOrder } from './key-order.ts'
 import { IS_LISTED, listKeys } from './list-keys.ts'
 import { Locker } from './lock.ts'
 import { withLogin } from './login.ts'
@@ -110,7 +111,9 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
   const io = withTls(options.io ?? createNodeIo(), tls && (() => tls))
   const serversIo = withLogin(io, options.login ?? null)
   const directory = new Directory(io, serversIo, balancers, servers)
-  const shards = new ShardedCaller(io, directory, (shard, ownerOf) => {
+  const updater = new Updater(io)
+  const order = new KeyOrder(updater)
+  const shards = new ShardedCaller(io, directory, order, (shard, ownerOf) => {
     return new Caller(serversIo, directory, shard, ownerOf)
   })
   try {
@@ -120,7 +123,7 @@ export async function connect(cluster: Cluster, options: ConnectOptions = {}): P
     throw error
   }
   const watcher = new Watcher(serversIo, directory)
-  return new ShardsClient(io, shards, watcher, timeoutMs)
+  return new ShardsClient({ io, shards, order, updater, watcher, timeoutMs })
 }
 
 function checkedTls(given: true | ClientTls): ClientTls {
@@ -138,9 +141,19 @@ function checkedTls(given: true | ClientTls): ClientTls {
 /** An alias of `connect`. */
 export const init = connect
 
+interface ClientParts {
+  readonly io: Io
+  readonly shards: ShardedCaller
+  readonly order: KeyOrder
+  readonly updater: Updater
+  readonly watcher: Watcher
+  readonly timeoutMs: number
+}
+
 class ShardsClient implements Client, Inspector {
   readonly #io: Io
   readonly #shards: ShardedCaller
+  readonly #order: KeyOrder
   readonly #locker: Locker
   readonly #updater: Updater
   readonly #watcher: Watcher
@@ -148,10 +161,11 @@ class ShardsClient implements Client, Inspector {
   readonly #wallMs: () => number
   #closing: Promise<void> | null = null
 
-  constructor(io: Io, shards: ShardedCaller, watcher: Watcher, timeoutMs: number) {
+  constructor({ io, shards, order, updater, watcher, timeoutMs }: ClientParts) {
     this.#io = io
     this.#shards = shards
-    this.#updater = new Updater(io)
+    this.#order = order
+    this.#updater = updater
     this.#watcher = watcher
     this.#timeoutMs = timeoutMs
     this.#wallMs = () => io.clock.wallMs()
@@ -383,22 +397,29 @@ class ShardsClient implements Client, Inspector {
     checkWrite('update', options, surplus)
     const timeoutMs = checkedTimeout('update', options.timeoutMs, this.#timeoutMs)
     const { signal } = options
-    return this.#updater.update(key, change, timeoutMs, signal, {
-      gets: (leftMs) => this.#shards.call(getRequest('gets', key, false), leftMs, signal),
-      add: (value, leftMs) =>
-        this.#shards.call(storeRequest('add', key, value, options, this.#wallMs), leftMs, signal),
-      cas: (value, item, leftMs) => {
-        const { casUnique } = item
-        const write = { ...options, flags: options.flags ?? item.flags }
-        const isKeeping = write.expiresInS === undefined && write.expiresAt === undefined
-        const request = isKeeping
-          ? casKeepingRequest(key, value, write, casUnique)
-          : storeRequest('cas', key, value, write, this.#wallMs, casUnique)
-        return this.#shards.call(request, leftMs, signal)
-      },
-      deleteIf: (casUnique, leftMs) =>
-        this.#shards.call(deleteIfRequest(key, casUnique), leftMs, signal),
-    })
+    const read = getRequest('gets', key, false)
+    const turn = this.#order.enterKey(key, 'exclusive')
+    const call = <T>(request: LibraryRequest, leftMs: number) =>
+      this.#shards.callInTurn<T>(turn, request, leftMs, signal)
+    try {
+      return await this.#updater.update(key, change, timeoutMs, signal, {
+        gets: (leftMs) => call(read, leftMs),
+        add: (value, leftMs) =>
+          call(storeRequest('add', key, value, options, this.#wallMs), leftMs),
+        cas: (value, item, leftMs) => {
+          const { casUnique } = item
+          const write = { ...options, flags: options.flags ?? item.flags }
+          const isKeeping = write.expiresInS === undefined && write.expiresAt === undefined
+          const request = isKeeping
+            ? casKeepingRequest(key, value, write, casUnique)
+            : storeRequest('cas', key, value, write, this.#wallMs, casUnique)
+          return call(request, leftMs)
+        },
+        deleteIf: (casUnique, leftMs) => call(deleteIfRequest(key, casUnique), leftMs),
+      })
+    } finally {
+      this.#order.leave(turn)
+    }
   }
 
   watch(key: string, options?: KeyWatchOptions): AsyncIterableIterator<WatchedItem | null>

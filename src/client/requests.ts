@@ -36,6 +36,8 @@ export interface LibraryRequest {
   readonly readReply: ReplyReader
   /** Whether its timeout begins again whenever a server reports progress. */
   readonly isLong?: boolean
+  /** Whether it neither waits for the client's other calls nor delays them. */
+  readonly isUnordered?: boolean
 }
 
 /** @returns the result of the call, or UNEXPECTED if the reply does not match the request. */
@@ -264,7 +266,9 @@ export function lockRequest(
   }
   const condition = token === null ? 'ME' : `C${token} E${token}`
   const line = `ms ${keyText('lock', key)} ${holder.length} ${condition} T${expiresInS} H c\r\n`
-  return writeValue('lock', key, line, holder, holder.length, readToken)
+  const request = writeValue('lock', key, line, holder, holder.length, readToken)
+  // A renewal compares the token, so it is harmless at any time, and it must not be late.
+  return { ...request, isUnordered: token !== null }
 }
 
 export function touchRequest(
@@ -289,7 +293,7 @@ export function flushRequest(
 export function statsRequest(about: string): LibraryRequest {
   if (!/^[a-z]*$/.test(about)) throw invalid('stats', '', 'the group must be one word', about)
   const text = about === '' ? 'stats\r\n' : `stats ${about}\r\n`
-  return read('stats', '', text, readStatistics, false)
+  return { ...read('stats', '', text, readStatistics, false), isUnordered: true }
 }
 
 export function getRequest(verb: 'get' | 'gets', key: string, isLocal: boolean): LibraryRequest {

@@ -8,6 +8,7 @@ import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import type { Caller, OwnerOf } from './caller.ts'
 import { type Directory, keyOfShard, UNSHARDED } from './cluster/directory.ts'
 import { failureOfAll, mergeResults, partsOf } from './join.ts'
+import type { KeyOrder, Turn } from './key-order.ts'
 import type { LibraryRequest } from './requests.ts'
 
 /** How long `stats` waits for the shard map. */
@@ -18,6 +19,7 @@ type CreateCaller = (position: ShardPosition, ownerOf: OwnerOf) => Caller
 export class ShardedCaller {
   readonly #directory: Directory
   readonly #io: Io
+  readonly #order: KeyOrder
   readonly #createCaller: CreateCaller
   /** The caller for an unsharded cluster, also used while the shard count is unknown. */
   readonly #unsharded: Caller
@@ -29,7 +31,8 @@ export class ShardedCaller {
   /** Pending `stats` calls, which at times are not held by any caller. */
   readonly #pendingStats = new Set<Promise<unknown>>()
 
-  constructor(io: Io, directory: Directory, createCaller: CreateCaller) {
+  constructor(io: Io, directory: Directory, order: KeyOrder, createCaller: CreateCaller) {
+    this.#order = order
     this.#io = io
     this.#directory = directory
     this.#createCaller = createCaller
@@ -61,7 +64,7 @@ export class ShardedCaller {
       return pending.finally(() => this.#pendingStats.delete(pending)) as Promise<T>
     }
     const { shardCount } = this.#directory
-    if (shardCount === 1) return this.#unsharded.call(request, timeoutMs, signal)
+    if (shardCount === 1) return this.#callAt(this.#unsharded, request, timeoutMs, signal)
     const { key } = request
     if (key === '') {
       // The program may modify its key list before the call settles.
@@ -69,15 +72,41 @@ export class ShardedCaller {
       return this.#callSeveral(kept, shardCount, timeoutMs, signal) as Promise<T>
     }
     const shard = this.#directory.shardOf(key)
-    return this.#callerOf(shard, shardCount).call(request, timeoutMs, signal)
+    return this.#callAt(this.#callerOf(shard, shardCount), request, timeoutMs, signal)
   }
+
+  /** Sends one of several requests of a call, which holds its turn until all have settled. */
+  callInTurn<T>(
+    turn: Turn,
+    request: LibraryRequest,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<T> {
+    return this.#ownerOf(request.key, null).call(request, timeoutMs, signal, turn, () => {})
+  }
+
+  #callAt<T>(
+    caller: Caller,
+    request: LibraryRequest,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<T> {
+    return caller.call(request, timeoutMs, signal, this.#order.enter(request), this.#leave)
+  }
+
+  readonly #leave = (turn: Turn): void => this.#order.leave(turn)
 
   /** Servers do not forward `stats`, so it needs the current shard map. */
   async #stats(request: LibraryRequest, timeoutMs: number, signal: AbortSignal | undefined) {
     const { clock, timers } = this.#io
     const endMs = clock.monotonicMs() + timeoutMs
     if (this.#directory.shardCount === 1) {
-      const counts = await this.#unsharded.call<Map<string, string>>(request, timeoutMs, signal)
+      const counts = await this.#callAt<Map<string, string>>(
+        this.#unsharded,
+        request,
+        timeoutMs,
+        signal,
+      )
       if (!counts.has('shard')) return counts
     }
     const late = new AbortController()
@@ -102,7 +131,9 @@ export class ShardedCaller {
   ): Promise<unknown> {
     const parts = [...partsOf(request, count, (key) => this.#directory.shardOf(key))]
     const outcomes = await Promise.allSettled(
-      parts.map(([shard, part]) => this.#callerOf(shard, count).call(part, timeoutMs, signal)),
+      parts.map(([shard, part]) =>
+        this.#callAt(this.#callerOf(shard, count), part, timeoutMs, signal),
+      ),
     )
     const results = outcomes.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
     const errors = outcomes.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []))

@@ -5,14 +5,20 @@
  * colliding repeatedly. A write with an unknown outcome ends the loop, because another attempt
  * could apply the change twice.
  *
+ * A client's updates of one key run one at a time. An update's time limit begins when the earlier
+ * updates have ended, because their callbacks may wait for any time.
+ *
  * The servers preserve the item's expiry to the millisecond.
  */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Io } from '../io/io.ts'
 import { type BackoffRange, retryDelayMs } from '../protocol/backoff.ts'
 import { type Change, type Item, UPDATE_ATTEMPTS_MAX, type Value } from './api.ts'
 import { StoreError } from './errors.ts'
+import type { Updates } from './key-order.ts'
 import { onAbort } from './on-abort.ts'
 import { shownKey } from './requests.ts'
+import { WaitingLines } from './waiting-lines.ts'
 
 /** The calls that an update is made of. */
 export interface UpdateCalls {
@@ -24,13 +30,24 @@ export interface UpdateCalls {
 
 const PAUSE: BackoffRange = { firstMs: 1, maxMs: 50 }
 
-export class Updater {
+export class Updater implements Updates {
   readonly #io: Io
+  readonly #lines = new WaitingLines()
+  /** Tasks that a callback has started inherit its entry, and may outlive it. */
+  readonly #callback = new AsyncLocalStorage<{ isRunning: boolean }>()
   #count = 0
   #onIdle: (() => void) | null = null
 
   constructor(io: Io) {
     this.#io = io
+  }
+
+  get isInCallback(): boolean {
+    return this.#count > 0 && this.#callback.getStore()?.isRunning === true
+  }
+
+  has(key: string): boolean {
+    return this.#lines.has(key)
   }
 
   /** Resolves when no update is in flight. */
@@ -54,11 +71,24 @@ export class Updater {
   ): Promise<Buffer | null> {
     this.#count++
     try {
-      return await this.#update(key, change, timeoutMs, signal, calls)
+      const run = () => this.#update(key, change, timeoutMs, signal, calls)
+      if (signal?.aborted || (this.isInCallback && this.has(key))) return await run()
+      return await this.#runInLine(key, signal ?? new AbortController().signal, run)
     } finally {
       this.#count--
       if (this.#count === 0) this.#onIdle?.()
     }
+  }
+
+  async #runInLine<T>(key: string, signal: AbortSignal, run: () => Promise<T>): Promise<T> {
+    let running: Promise<T> | undefined
+    const task = () => {
+      running = run()
+      return Promise.allSettled([running]) // a failure must not reach the updates behind it
+    }
+    await this.#lines.run(key, signal, task).catch(() => {})
+    if (running) return running
+    throw new StoreError('aborted', `update ${shownKey(key)}: aborted before it was sent`, true)
   }
 
   async #update(
@@ -78,12 +108,18 @@ export class Updater {
       const leftMs = () => deadlineMs - this.#io.clock.monotonicMs()
       if (count > 0 && leftMs() <= 0) throw conflict(count)
       const item = await calls.gets(leftMs())
-      let value = change(item?.value ?? null)
-      if (isPromise(value)) {
-        // The timeout is for the store, so it stands still while the program waits for other things.
-        const restMs = leftMs()
-        value = await value
-        deadlineMs = this.#io.clock.monotonicMs() + restMs
+      const callback = { isRunning: true }
+      let value: ReturnType<Change>
+      try {
+        value = this.#callback.run(callback, change, item?.value ?? null)
+        if (isPromise(value)) {
+          // The timeout is for the store, so it stands still while the program waits for other things.
+          const restMs = leftMs()
+          value = await value
+          deadlineMs = this.#io.clock.monotonicMs() + restMs
+        }
+      } finally {
+        callback.isRunning = false
       }
       if (value === undefined) return item?.value ?? null
       // Write the result of a slow `change` even if the deadline has passed.

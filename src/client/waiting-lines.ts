@@ -10,6 +10,10 @@ export class WaitingLines {
   /** The waiters behind each running task. */
   readonly #lines = new Map<string, Set<Waiter>>()
 
+  has(name: string): boolean {
+    return this.#lines.has(name)
+  }
+
   /**
    * A task that fails without being stopped also fails its waiters. Otherwise each of them would
    * need a timeout of its own to notice the same outage.

@@ -56,10 +56,11 @@ export function noteSent(request: Retryable, nowMs: number): void {
 /**
  * The reply without the mark of a provisional one. Such a reply counts only if no other attempt may
  * be applied: its number is not recorded, so that attempt could replace a newer value.
+ * @param hasPredecessor Whether an earlier write of its key may still be sent again, to the same effect.
  */
-export function acceptedReply(request: Retryable, line: string): string {
+export function acceptedReply(request: Retryable, line: string, hasPredecessor = false): string {
   if (!line.startsWith(PROVISIONAL)) return line
-  if (request.inDoubtCount === 1) return line.slice(PROVISIONAL.length)
+  if (request.inDoubtCount === 1 && !hasPredecessor) return line.slice(PROVISIONAL.length)
   return `${OUTCOME_UNKNOWN}: it was sent twice, and is not durable yet`
 }
 

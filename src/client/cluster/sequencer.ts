@@ -81,7 +81,7 @@ export class WriteSequencer {
   prepare(connection: ServerConnection, nowMs: number): boolean {
     // A write that stays in doubt must not block all others, so they get a new session.
     const isUsedUp = this.#options.insists && this.#isExhausted
-    if (isUsedUp || nowMs - this.#usedMs > IDLE_MS) this.#session = null
+    if (isUsedUp || this.#isIdle(nowMs)) this.#session = null
     if (this.#session || nowMs < this.#unnumberedUntilMs) return true
     if (!this.#requesting.has(connection) && nowMs >= this.#retryAtMs) this.#ask(connection, nowMs)
     return false
@@ -145,6 +145,10 @@ export class WriteSequencer {
     this.#request = requestFor(this.#options.shard)
   }
 
+  #isIdle(nowMs: number): boolean {
+    return nowMs - this.#usedMs > IDLE_MS
+  }
+
   get #isExhausted(): boolean {
     const session = this.#session
     return session !== null && session.lastNumber >= session.heard + AHEAD_MAX
@@ -158,7 +162,7 @@ export class WriteSequencer {
   /** The next sequence number; null if none is available. */
   next(nowMs: number): WriteNumber | null {
     const session = this.#session
-    if (!session || this.#isExhausted) return null
+    if (!session || this.#isExhausted || this.#isIdle(nowMs)) return null
     this.#usedMs = nowMs
     const number = ++session.lastNumber
     session.open.add(number)

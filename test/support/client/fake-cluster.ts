@@ -142,6 +142,8 @@ export class FakeNode {
   greeting = 'VERSION 1.6.45\r\n'
   /** The reply to `session`. By default the server opens none. */
   session = 'ERROR\r\n'
+  /** Answers `accept-provisional`. */
+  answerSetting: Answer = () => 'OK\r\n'
   /** Every request received, except for handshakes. */
   readonly requests: string[] = []
   readonly connections = new Set<FakeConnection>()
@@ -271,7 +273,8 @@ export class FakeConnection {
         continue
       }
       if (request.startsWith('accept-provisional')) {
-        this.send('OK\r\n')
+        const answer = node.answerSetting(request, this)
+        if (answer !== null) this.send(answer)
         continue
       }
       if (request.startsWith('once ')) {

@@ -68,6 +68,7 @@ export const INVARIANTS = [
   'no second cluster forms',
   'an acknowledged fill is applied with its entry',
   'pipelined requests take effect in order',
+  "a client's calls on a key keep their order",
   'bounded queues',
   'replicas agree once faults are over',
   'every shard has its share of the servers',

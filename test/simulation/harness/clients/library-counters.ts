@@ -1,6 +1,7 @@
 /**
  * Uses the client library to increment one private counter per shard, with concurrent calls.
  * Despite retries, no counter may exceed the number of calls that could have been applied.
+ * Between increments, it checks the order of calls on one key (ordered-calls.ts).
  */
 import { type Client, connect, StoreError } from '../../../../src/client/client.ts'
 import type { Io, StreamHandler } from '../../../../src/io/io.ts'
@@ -9,8 +10,9 @@ import { BALANCER_CLIENT_PORT } from '../clusters/processes.ts'
 import { Host } from '../environment/host.ts'
 import type { SimNetwork } from '../environment/network.ts'
 import type { World } from '../environment/world.ts'
+import { checkOrderedCalls } from './ordered-calls.ts'
 
-const PAUSE_MS = [0, 1_000] as const
+const PAUSE_MS_MAX = 1_000
 const TIMEOUTS_MS = [300, 5_000, 30_000] as const
 const CALLS_AT_ONCE_MAX = 4
 
@@ -30,7 +32,10 @@ export class Program {
   readonly #balancers: readonly string[]
   readonly #timeoutMs: number
   readonly #counters: readonly Counter[]
+  #burstCount = 0
   isStopped = false
+  /** The first calls that took effect out of order. */
+  disorder: string | null = null
 
   /** @param surprises Collects impossible counts. */
   constructor(
@@ -62,6 +67,8 @@ export class Program {
       }).catch(() => null)
       if (!client) continue
       await Promise.all(this.#counters.map((counter) => this.#countWith(client as Client, counter)))
+      const key = `program-order${this.#burstCount++}`
+      this.disorder ??= await checkOrderedCalls(this.#world, client, key, () => this.#pause(5))
     }
   }
 
@@ -71,9 +78,9 @@ export class Program {
     if ((await Promise.all(calls)).includes(false)) await this.#make(client, counter)
   }
 
-  #pause(): Promise<void> {
+  #pause(msMax = PAUSE_MS_MAX): Promise<void> {
     return new Promise((resolve) => {
-      this.#io.timers.after(this.#world.between(...PAUSE_MS), resolve)
+      this.#io.timers.after(this.#world.between(0, msMax), resolve)
     })
   }
 

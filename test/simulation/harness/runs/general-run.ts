@@ -247,6 +247,8 @@ export class GeneralRun {
     for (const client of this.#clients) client.isStopped = true
     const disorder = this.#pipelines?.violation()
     if (disorder) fail('pipelined requests take effect in order', disorder)
+    if (this.#program?.disorder)
+      fail("a client's calls on a key keep their order", this.#program.disorder)
     await this.#watchers?.checkConverged()
     if (this.#network.bufferedBytesMax > STREAM_BYTES_MAX) {
       fail('bounded queues', `a stream held ${this.#network.bufferedBytesMax} bytes`)

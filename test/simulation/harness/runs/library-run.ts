@@ -12,6 +12,7 @@ import { isIn } from '../../../../src/protocol/cluster/hash-ranges.ts'
 import { rangesOf } from '../../../../src/protocol/cluster/shard-map.ts'
 import { hashOf } from '../../../../src/protocol/key-hash.ts'
 import { settlingPromises } from '../clients/library-counters.ts'
+import { checkOrderedCalls } from '../clients/ordered-calls.ts'
 import { BALANCER_CLIENT_PORT, type Settings } from '../clusters/processes.ts'
 import { SmallCluster } from '../clusters/small-cluster.ts'
 import { Host } from '../environment/host.ts'
@@ -259,7 +260,7 @@ class Lane {
     while (!this.#libraryRun.isStopped) {
       if (world.chance(idleChance)) await this.#program.sleep(world.between(15_000, 90_000))
       else await this.#program.sleep(world.between(0, world.chance(0.1) ? 2_000 : 100))
-      await this.#step()
+      await (world.chance(0.1) ? this.#burst() : this.#step())
     }
     this.#libraryRun.ended.set(this.#key, [this.#state])
   }
@@ -325,6 +326,14 @@ class Lane {
     if (tookMs > timeoutMs + LATE_MS) {
       libraryRun.say(`${what} ${this.#key} took ${tookMs} of ${timeoutMs} ms`)
     }
+  }
+
+  async #burst(): Promise<void> {
+    const { world } = this.#libraryRun.cluster
+    const key = `${this.#name}-order${this.#valueCount++}`
+    const pause = () => this.#program.sleep(world.between(0, 5))
+    const disorder = await checkOrderedCalls(world, this.#client, key, pause)
+    if (disorder) this.#libraryRun.say(disorder)
   }
 
   #leave(states: State[]): void {

@@ -26,6 +26,18 @@ export const CLIENT_BUGS: Bugs = {
     trips: 'requests take effect in order',
     edit: ['proxy/pipeline.ts', 'before?.number?.number', '0'],
   },
+  'library-read-overtakes': {
+    what: "the library's calls do not wait for earlier calls of another kind on their key",
+    plan: ['cheap', 'library'],
+    trips: "a client's calls on a key keep their order",
+    edit: ['client/key-order.ts', 'blocked: last ? [] : null', 'blocked: null'],
+  },
+  'library-unchained': {
+    what: "the library's pipelined writes do not name their predecessors",
+    plan: ['cheap', 'library'],
+    trips: "a client's calls on a key keep their order",
+    edit: ['client/call.ts', 'call.previous ? this.#after : 0', '0'],
+  },
   'proxy-unfair': {
     what: "the proxy keeps the charge of a client's large request, which in the end blocks others",
     plan: ['proxy'],

@@ -1,0 +1,150 @@
+/**
+ * Keeps the calls of one client on one key in the order in which they were made. Pure.
+ *
+ * The calls on a key form a line of groups, and only the first group runs. Consecutive reads share
+ * a group, and so do consecutive writes, so a busy key is still pipelined. Within a group, each call
+ * knows its predecessor, and caller.ts keeps it from overtaking that call. An `update` is a group of
+ * its own. A flush affects every key, so all calls also stand in one common line, in which only a
+ * flush makes them wait.
+ *
+ * A call waits only for earlier calls, so lines cannot deadlock. The exception is a call that the
+ * callback of an `update` makes: the update waits for it, so it must not wait for an update.
+ */
+import type { LibraryRequest } from './requests.ts'
+
+export type Access = 'read' | 'write' | 'exclusive'
+
+/** The common line. No key is empty. */
+const ALL_KEYS = ''
+
+interface Group {
+  readonly key: string
+  readonly access: Access
+  size: number
+  /** The turns that wait for it to run; null once it runs. */
+  blocked: Turn[] | null
+  /** Its newest turn that has a single key. */
+  last: Turn | null
+  next: Group | null
+}
+
+export interface TurnHolder {
+  /** Called when a turn that it may be waiting for has ended. */
+  onTurn(): void
+}
+
+/** A call's place in the lines of its keys. */
+export class Turn {
+  /** The request that is being sent in this turn. */
+  holder: TurnHolder | null = null
+  /** Its neighbours in its key's group. */
+  previous: Turn | null = null
+  next: Turn | null = null
+  /** How many of its groups do not run yet. */
+  blockedCount = 0
+  readonly groups: Group[] = []
+}
+
+export interface Updates {
+  /** Whether the code that runs now belongs to the callback of an update. */
+  readonly isInCallback: boolean
+  has(key: string): boolean
+}
+
+export class KeyOrder {
+  readonly #updates: Updates
+  /** The last group of each line. */
+  readonly #lines = new Map<string, Group>()
+  /** The turns to notify. A loop does that, because each notification may end another turn. */
+  readonly #due: Turn[] = []
+  #isNotifying = false
+
+  constructor(updates: Updates) {
+    this.#updates = updates
+  }
+
+  /** Takes the turn of a call that is a single request. */
+  enter({ verb, key, keys, isRead, isLocal, isUnordered }: LibraryRequest): Turn {
+    if (isLocal || isUnordered) return new Turn()
+    if (verb === 'flushAll') return this.enterAll()
+    return keys ? this.#enterMany(keys) : this.enterKey(key, isRead ? 'read' : 'write')
+  }
+
+  enterKey(key: string, access: Access): Turn {
+    const turn = new Turn()
+    if (this.#updates.isInCallback && this.#waitsForUpdate(key)) return turn
+    this.#join(turn, ALL_KEYS, 'read')
+    const group = this.#join(turn, key, access)
+    turn.previous = group.last
+    if (group.last) group.last.next = turn
+    group.last = turn
+    return turn
+  }
+
+  enterAll(): Turn {
+    const turn = new Turn()
+    if (!this.#updates.isInCallback) this.#join(turn, ALL_KEYS, 'exclusive')
+    return turn
+  }
+
+  #enterMany(keys: readonly string[]): Turn {
+    const turn = new Turn()
+    if (this.#updates.isInCallback && keys.some((key) => this.#waitsForUpdate(key))) return turn
+    this.#join(turn, ALL_KEYS, 'read')
+    for (const key of keys) this.#join(turn, key, 'read')
+    return turn
+  }
+
+  /** Whether a new call would wait for an update, directly or behind a flush. */
+  #waitsForUpdate(key: string): boolean {
+    return this.#updates.has(key) || Boolean(this.#lines.get(ALL_KEYS)?.blocked)
+  }
+
+  #join(turn: Turn, key: string, access: Access): Group {
+    const last = this.#lines.get(key)
+    let group = last
+    if (group?.access !== access || access === 'exclusive') {
+      group = { key, access, size: 0, blocked: last ? [] : null, last: null, next: null }
+      if (last) last.next = group
+      this.#lines.set(key, group)
+    }
+    group.size++
+    turn.groups.push(group)
+    if (group.blocked) {
+      group.blocked.push(turn)
+      turn.blockedCount++
+    }
+    return group
+  }
+
+  leave(turn: Turn): void {
+    const { previous, next } = turn
+    turn.holder = turn.previous = turn.next = null
+    if (previous) previous.next = next
+    if (next) {
+      next.previous = previous
+      this.#due.push(next)
+    }
+    for (const group of turn.groups) {
+      if (group.last === turn) group.last = previous
+      if (--group.size === 0 && !group.blocked) this.#runAfter(group)
+    }
+    this.#notify()
+  }
+
+  #runAfter(ended: Group): void {
+    let group = ended.next
+    while (group?.size === 0) group = group.next
+    if (!group) return void this.#lines.delete(ended.key)
+    for (const turn of group.blocked ?? []) if (--turn.blockedCount === 0) this.#due.push(turn)
+    group.blocked = null
+  }
+
+  #notify(): void {
+    if (this.#isNotifying || this.#due.length === 0) return
+    this.#isNotifying = true
+    for (const turn of this.#due) turn.holder?.onTurn()
+    this.#due.length = 0
+    this.#isNotifying = false
+  }
+}
