@@ -4,6 +4,7 @@ import type { ClusterAccess } from '../../src/admin/cluster.ts'
 import { fetchStatus } from '../../src/admin/fetch-status.ts'
 import type { Client } from '../../src/client/api.ts'
 import { connect } from '../../src/client/client.ts'
+import { TRIES_ONCE } from '../../src/client/discovery.ts'
 import { StoreError } from '../../src/client/errors.ts'
 import { LoginError } from '../../src/client/login.ts'
 import type { Io } from '../../src/io/io.ts'
@@ -29,13 +30,15 @@ export async function withClient<T>(
   })
   const timeoutMs = flags.timeout
   const cluster = clusterWith(io, flags, wayIn)
+  const options = {
+    ...wayIn,
+    io: ioToReach(io, flags),
+    ...(timeoutMs === undefined ? {} : { timeoutMs }),
+    [TRIES_ONCE]: true,
+  }
   const client: Client = await connect(
     flags.server ? { servers: [flags.server] } : balancersOf(flags),
-    {
-      ...wayIn,
-      io: ioToReach(io, flags),
-      ...(timeoutMs === undefined ? {} : { timeoutMs }),
-    },
+    options,
   )
   const status = () => statusOf(cluster)
   try {

@@ -6,6 +6,7 @@
  *     const value = await client.get('greeting') // a Buffer, or null
  *     await client.close()
  */
+import type { EventEmitter } from 'node:events'
 import type { Address, ClientTls, Io } from '../io/io.ts'
 import type { StoreError } from './errors.ts'
 import type { Login } from './login.ts'
@@ -30,8 +31,10 @@ export interface ConnectOptions {
    * certificates must be signed by an authority that Node trusts.
    */
   readonly tls?: boolean | ClientTls | null
-  /** The default timeout of each call in milliseconds, including retries. Default: 5,000. */
+  /** The timeout of `connect`, and the default for each call, in milliseconds. Default: 5,000. */
   readonly timeoutMs?: number
+  /** Aborts `connect`. It has no effect on a client that was returned. */
+  readonly signal?: AbortSignal
   /** Replaces clock, timers and network in tests. */
   readonly io?: Io
 }
@@ -187,17 +190,25 @@ export type Change = (
   value: Buffer | null,
 ) => Value | null | undefined | PromiseLike<Value | null | undefined>
 
+/** The events of a client. They alternate, and need no reaction: the client reconnects by itself. */
+export interface ClientEvents {
+  /** The store, or one of its shards, has not answered for at least a second. */
+  disconnect: [error: StoreError]
+  /** The store answers again. */
+  connect: []
+}
+
 /**
  * A connection to a cluster, created by `connect`.
  *
  * A failed call rejects with a `StoreError`, whose `definite` is true if the call certainly had no
- * effect.
+ * effect. Once an outage has lasted as long as a call's timeout, such calls fail at once.
  *
  * Calls on one key take effect in the order in which they were made, even if they are not awaited.
  * Calls on different keys are independent. Local reads keep no order, and a write that has failed
  * with an unknown outcome may still take effect after later calls.
  */
-export interface Client {
+export interface Client extends EventEmitter<ClientEvents> {
   /**
    * Reads the value of a key.
    * @returns the value, or null if the key has none.

@@ -44,6 +44,8 @@ export class Call implements Retryable, TurnHolder {
   /** The number of transient failures, and the last one. */
   failureCount = 0
   lastFailure: Failure | null = null
+  /** Set if it is never sent, because its shard is down. */
+  refusal: Failure | null = null
   /** How often it was refused because its predecessor had not been applied. */
   outOfOrderCount = 0
   /** When its backoff ends. */

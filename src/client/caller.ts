@@ -17,7 +17,7 @@ import { MIB } from '../protocol/bytes.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import { errorReplyOf, isProgress, newShardIn } from '../protocol/memcached/error-replies.ts'
 import { Alarm } from './alarm.ts'
-import { backoffMs } from './backoff.ts'
+import { backoffMs, quickBackoffMs } from './backoff.ts'
 import { Attempt, Call, type CallOwner } from './call.ts'
 import type { ConnectionLoss, Exchange, ServerConnection } from './cluster/connection.ts'
 import type { Directory } from './cluster/directory.ts'
@@ -26,14 +26,15 @@ import { afterRefusal, isInDoubt, isTooLate, mayRepeat, noteRefusal } from './cl
 import { type RouteOwner, ShardRoute, STALL_MS, SUSPECT_MS } from './cluster/route.ts'
 import { release, type WriteSequencer } from './cluster/sequencer.ts'
 import { LANES, type LaneName, laneOf } from './cluster/servers.ts'
-import { ERROR_CODES, StoreError } from './errors.ts'
+import { ERROR_CODES } from './errors.ts'
 import { type Failure, failureOf, mismatchOf, storeErrorOf } from './failures.ts'
 import type { RawItem } from './item-collector.ts'
-import type { Turn } from './key-order.ts'
+import { Turn } from './key-order.ts'
 import { LoginError } from './login.ts'
 import { onAbort } from './on-abort.ts'
+import { Outage, type OutageObserver } from './outage.ts'
 import { PendingCalls } from './pending-calls.ts'
-import { type LibraryRequest, UNEXPECTED } from './requests.ts'
+import { isLibraryKey, type LibraryRequest, timeLeftRequest, UNEXPECTED } from './requests.ts'
 
 /** Limits on the count and size of pending calls; further calls fail with `busy`. */
 export const CALLS_MAX = 100_000
@@ -43,6 +44,12 @@ const ADVICE = 'it may have happened: read the key before you repeat it'
 
 /** After this many refusals, a write waits for its predecessor's result, because that may fail too. */
 const OUT_OF_ORDER_MAX = 2
+
+/** A call that fails at once still takes this long, so that a loop of such calls leaves the CPU to others. */
+const REFUSAL_MS = 1
+/** The time limit of a probe (outage.ts). */
+const UNLIMITED = Number.POSITIVE_INFINITY
+const PROBE_KEY = 'raftcached:probe'
 
 /** The slowest link speed assumed. */
 const SLOW_BYTES_PER_MS = 200
@@ -61,6 +68,7 @@ export class Caller implements RouteOwner, CallOwner {
   readonly #ownerOf: OwnerOf
   readonly #route: ShardRoute
   readonly #alarm: Alarm
+  readonly #outage: Outage
   readonly #calls = new PendingCalls()
   /** Per lane, the calls in the state `waiting`, in call order. */
   #waiting: Record<LaneName, Call[]> = { reads: [], writes: [] }
@@ -72,22 +80,34 @@ export class Caller implements RouteOwner, CallOwner {
   #onAllClosed: (() => void) | null = null
 
   /** @param io Its streams log in to servers. */
-  constructor(io: Io, directory: Directory, shard: ShardPosition, ownerOf: OwnerOf) {
+  constructor(
+    io: Io,
+    directory: Directory,
+    shard: ShardPosition,
+    ownerOf: OwnerOf,
+    observer: OutageObserver,
+  ) {
     this.#ownerOf = ownerOf
     this.#io = io
     this.#alarm = new Alarm(io, (nowMs) => this.#onAlarm(nowMs))
+    const probe = (key: string, signal: AbortSignal) =>
+      this.call(
+        timeLeftRequest(isLibraryKey(key) ? key : PROBE_KEY),
+        UNLIMITED,
+        signal,
+        new Turn(),
+        () => {},
+      )
+    this.#outage = new Outage(probe, observer)
     this.#route = new ShardRoute(io, directory, shard, this)
     this.numbers = this.#route.numbers
   }
 
-  /** Runs the initial server discovery. @throws StoreError `unreachable` or `login` */
-  async start(): Promise<void> {
+  /** Asks once for the cluster's servers. @returns why that failed; null if it did not. */
+  async discover(): Promise<Error | null> {
     const { refresher } = this.#route
     await refresher.run()
-    const { error } = refresher
-    if (!error) return
-    const isLogin = error instanceof LoginError && error.isFinal
-    throw new StoreError(isLogin ? 'login' : 'unreachable', `connect: ${error.message}`)
+    return refresher.error
   }
 
   call<T>(
@@ -99,8 +119,12 @@ export class Caller implements RouteOwner, CallOwner {
   ): Promise<T> {
     return new Promise<unknown>((resolve, reject) => {
       const nowMs = this.#io.clock.monotonicMs()
-      const call = new Call(this, request, turn, timeoutMs, nowMs, { resolve, reject, onSettled })
+      this.#outage.key = request.keys?.[0] || request.key || this.#outage.key
+      const refusal = needsLeader(request) ? this.#outage.refusal(timeoutMs, !request.isRead) : null
+      const outcome = { resolve, reject, onSettled }
+      const call = new Call(this, request, turn, refusal ? REFUSAL_MS : timeoutMs, nowMs, outcome)
       call.signal = signal
+      call.refusal = refusal
       if (this.#admit(call, nowMs)) this.#send(call, nowMs)
     }) as Promise<T>
   }
@@ -139,6 +163,7 @@ export class Caller implements RouteOwner, CallOwner {
       call.reject(storeErrorOf(request, { code: 'busy', why }))
       return false
     }
+    this.#outage.tick(nowMs, this.#calls.size === 0)
     this.#calls.add(call)
     if (signal) call.forgetSignal = onAbort(signal, () => this.#abort(call))
     this.#alarm.schedule(Math.min(call.deadlineMs, nowMs + SUSPECT_MS), nowMs)
@@ -158,8 +183,9 @@ export class Caller implements RouteOwner, CallOwner {
     this.#alarm.schedule(this.#route.check(nowMs), nowMs)
   }
 
-  /** Resolves when all calls have settled. */
+  /** Stops probing, and resolves when all calls have settled. */
   idle(): Promise<void> {
+    this.#outage.close()
     if (this.#calls.size === 0) return Promise.resolve()
     return new Promise((resolve) => {
       this.#onIdle = resolve
@@ -184,6 +210,7 @@ export class Caller implements RouteOwner, CallOwner {
   }
 
   #send(call: Call, nowMs: number): void {
+    if (call.refusal) return
     if (call.turn.blockedCount > 0) return call.become('behind')
     if (call.lastFailure && isTooLate(call, call.deadlineMs - nowMs)) {
       return this.#failEarly(call, call.lastFailure, nowMs)
@@ -219,7 +246,7 @@ export class Caller implements RouteOwner, CallOwner {
   /** @returns null if the call must wait until `previous` is sent again or has settled. */
   #connectionBehind(call: Call, previous: Call, nowMs: number): ServerConnection | null {
     const connection = previous.owner === this ? previous.attempt?.connection : null
-    if (call.turn.blockedCount > 0 || !connection?.acceptsRequests()) return null
+    if (call.refusal || call.turn.blockedCount > 0 || !connection?.acceptsRequests()) return null
     if (!call.isWrite) return connection
     if (call.outOfOrderCount >= OUT_OF_ORDER_MAX) return null
     if (call.lastFailure && isTooLate(call, call.deadlineMs - nowMs)) return null
@@ -267,7 +294,8 @@ export class Caller implements RouteOwner, CallOwner {
     call.failureCount++
     // Its predecessor sets the pace.
     if (call.previous) return this.#follow(call, nowMs)
-    call.dueMs = nowMs + backoffMs(call.failureCount, this.#io.random)
+    const delayOf = call.timeoutMs === UNLIMITED ? quickBackoffMs : backoffMs
+    call.dueMs = nowMs + delayOf(call.failureCount, this.#io.random)
     this.#backingOff.push(call)
     this.#alarm.schedule(call.dueMs, nowMs)
     this.#route.refresher.soon()
@@ -302,7 +330,10 @@ export class Caller implements RouteOwner, CallOwner {
       return true
     }
     const decision = afterRefusal(call, reply, nowMs)
-    if (call.request.isLong && isProgress(reply)) call.deadlineMs = nowMs + call.timeoutMs
+    if (call.request.isLong && isProgress(reply)) {
+      call.deadlineMs = nowMs + call.timeoutMs
+      this.#outage.onResult(true)
+    }
     if (reply.kind === 'sessionOver' && call.number) this.numbers.onSessionExpired(call.number)
     if (decision === 'redirect') this.#redirect(call, failure, newShardIn(reply))
     else if (decision === 'backOff') this.#backOff(call, failure)
@@ -333,6 +364,7 @@ export class Caller implements RouteOwner, CallOwner {
   #redirect(call: Call, failure: Failure, shard: number | null): void {
     const owner = this.#ownerOf(call.request.key, shard)
     this.#end(call)
+    this.#outage.onResult(true)
     this.numbers.moved()
     owner.#reissue(call, failure, shard !== null && owner !== this)
     this.#route.refresher.soon()
@@ -358,7 +390,7 @@ export class Caller implements RouteOwner, CallOwner {
     if (this.#route.servers.connectionCount === 0) this.#onAllClosed?.()
   }
 
-  onLost(_connection: ServerConnection, { why, error, sent, unsent }: ConnectionLoss): void {
+  onLost(connection: ServerConnection, { why, error, sent, unsent }: ConnectionLoss): void {
     const unknown: Failure = { code: 'unknown', why: `${why} after it was sent: ${ADVICE}` }
     const again: Call[] = []
     for (const attempt of attemptsIn(sent)) {
@@ -383,6 +415,7 @@ export class Caller implements RouteOwner, CallOwner {
     }
     if (this.#calls.size > 0) this.#route.refresher.soon()
     this.#resend(again)
+    if (connection.state === 'lost') this.#outage.onSuspicion(why)
   }
 
   /**
@@ -394,6 +427,7 @@ export class Caller implements RouteOwner, CallOwner {
     const why = `server ${connection.server} does not answer`
     const nowMs = this.#io.clock.monotonicMs()
     const { isDeposed } = connection
+    if (isNew) this.#io.timers.soon(() => this.#outage.onSuspicion(why))
     const again: Call[] = []
     for (const { call, state } of attemptsIn(connection.sent)) {
       if (state !== 'sent' || !mayRepeat(call)) continue
@@ -431,6 +465,7 @@ export class Caller implements RouteOwner, CallOwner {
   }
 
   #expire(call: Call): void {
+    if (call.refusal) return this.#fail(call, call.refusal)
     const { attempt, timeoutMs, lastFailure } = call
     // A call that has waited for an earlier call has made no attempt of its own.
     const isUntried = attempt !== null || call.state === 'behind'
@@ -466,11 +501,15 @@ export class Caller implements RouteOwner, CallOwner {
 
   #succeed(call: Call, result: unknown): void {
     this.#end(call)
+    this.#outage.onResult(needsLeader(call.request))
     call.resolve(result)
   }
 
   #fail(call: Call, failure: Failure, definite?: boolean): void {
+    // A call that has only waited for an update says nothing about the store.
+    const isTelling = call.state !== 'behind' || failure.code !== 'timeout'
     this.#end(call)
+    if (isTelling) this.#outage.onFailure(failure)
     if (!isInDoubt(call)) return call.reject(storeErrorOf(call.request, failure, definite))
     const code = ERROR_CODES[failure.code] ? 'unknown' : failure.code
     call.reject(storeErrorOf(call.request, { ...failure, code }, false))
@@ -489,6 +528,8 @@ export class Caller implements RouteOwner, CallOwner {
   }
 
   #onAlarm(nowMs: number): void {
+    this.#outage.tick(nowMs, this.#calls.size === 0)
+    this.#outage.checkProbe()
     let nextMs = nowMs + SUSPECT_MS
     const overdue: Call[] = []
     for (const call of this.#calls) {
@@ -510,6 +551,10 @@ export class Caller implements RouteOwner, CallOwner {
     this.#sendWaiting()
     if (this.#calls.size > 0) this.#alarm.schedule(nextMs, nowMs)
   }
+}
+
+function needsLeader({ isLocal, verb }: LibraryRequest): boolean {
+  return !isLocal && verb !== 'stats'
 }
 
 /** The other exchanges of a connection are the route's own requests. */

@@ -3,6 +3,7 @@
  * shards.ts routes each call to its shard, and caller.ts sends and retries it.
  */
 
+import { EventEmitter } from 'node:events'
 import type { Io } from '../io/io.ts'
 import { codeOf } from '../io/io.ts'
 import { createNodeIo } from '../io/node-js.ts'
@@ -12,6 +13,7 @@ import type {
   CallOptions,
   Change,
   Client,
+  ClientEvents,
   ClientTls,
   Cluster,
   ConnectOptions,
@@ -32,7 +34,9 @@ import type {
 } from './api.ts'
 import { Caller } from './caller.ts'
 import { Directory } from './cluster/directory.ts'
+import { TRIES_ONCE, untilDiscovered } from './discovery.ts'
 import { StoreError } from './errors.ts'
+import { ConnectionEvents } from './events.ts'
 import { INSPECT, type Inspector, type ItemState, inspectRequest } from './inspect.ts'
 import { KeyOrder } from './key-order.ts'
 import { IS_LISTED, listKeys } from './list-keys.ts'
@@ -71,6 +75,7 @@ export type {
   CallOptions,
   Change,
   Client,
+  ClientEvents,
   ClientTls,
   Cluster,
   ConnectOptions,
@@ -99,31 +104,14 @@ const LEASE_S = 10
 const TIMEOUT_MS_MAX = 24 * 3_600 * 1_000
 
 /**
- * Connects to a cluster and discovers its servers. Connections to servers are opened on demand.
+ * Connects to a cluster and discovers its servers, trying until the timeout. Connections to servers
+ * are opened on demand.
  * @param cluster The addresses of load balancers, or `{ servers: [...] }`; each is `host:port`.
  * @returns the client. Close it with `close`.
- * @throws StoreError `unreachable`, `login` or `invalid` if no server can be discovered.
+ * @throws StoreError `unreachable`, `login`, `aborted` or `invalid` if no server can be discovered.
  */
-export async function connect(cluster: Cluster, options: ConnectOptions = {}): Promise<Client> {
-  const { balancers, servers } = parseCluster(cluster)
-  const timeoutMs = checkedTimeout('connect', options.timeoutMs, TIMEOUT_MS)
-  const tls = options.tls ? checkedTls(options.tls) : null
-  const io = withTls(options.io ?? createNodeIo(), tls && (() => tls))
-  const serversIo = withLogin(io, options.login ?? null)
-  const directory = new Directory(io, serversIo, balancers, servers)
-  const updater = new Updater(io)
-  const order = new KeyOrder(updater)
-  const shards = new ShardedCaller(io, directory, order, (shard, ownerOf) => {
-    return new Caller(serversIo, directory, shard, ownerOf)
-  })
-  try {
-    await shards.start()
-  } catch (error) {
-    await shards.close()
-    throw error
-  }
-  const watcher = new Watcher(serversIo, directory)
-  return new ShardsClient({ io, shards, order, updater, watcher, timeoutMs })
+export function connect(cluster: Cluster, options: ConnectOptions = {}): Promise<Client> {
+  return ShardsClient.connect(cluster, options)
 }
 
 function checkedTls(given: true | ClientTls): ClientTls {
@@ -141,16 +129,7 @@ function checkedTls(given: true | ClientTls): ClientTls {
 /** An alias of `connect`. */
 export const init = connect
 
-interface ClientParts {
-  readonly io: Io
-  readonly shards: ShardedCaller
-  readonly order: KeyOrder
-  readonly updater: Updater
-  readonly watcher: Watcher
-  readonly timeoutMs: number
-}
-
-class ShardsClient implements Client, Inspector {
+class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspector {
   readonly #io: Io
   readonly #shards: ShardedCaller
   readonly #order: KeyOrder
@@ -161,18 +140,41 @@ class ShardsClient implements Client, Inspector {
   readonly #wallMs: () => number
   #closing: Promise<void> | null = null
 
-  constructor({ io, shards, order, updater, watcher, timeoutMs }: ClientParts) {
+  static async connect(cluster: Cluster, options: ConnectOptions): Promise<Client> {
+    const client = new ShardsClient(cluster, options)
+    const shards = client.#shards
+    const timeoutMs = Object.hasOwn(options, TRIES_ONCE) ? 0 : client.#timeoutMs
+    try {
+      await untilDiscovered(client.#io, () => shards.discover(), timeoutMs, options.signal)
+    } catch (error) {
+      await shards.close()
+      throw error
+    }
+    return client
+  }
+
+  constructor(cluster: Cluster, options: ConnectOptions) {
+    super()
+    const { balancers, servers } = parseCluster(cluster)
+    const timeoutMs = checkedTimeout('connect', options.timeoutMs, TIMEOUT_MS)
+    const tls = options.tls ? checkedTls(options.tls) : null
+    const io = withTls(options.io ?? createNodeIo(), tls && (() => tls))
+    const serversIo = withLogin(io, options.login ?? null)
+    const directory = new Directory(io, serversIo, balancers, servers)
+    const events = new ConnectionEvents(this, io.timers)
     this.#io = io
-    this.#shards = shards
-    this.#order = order
-    this.#updater = updater
-    this.#watcher = watcher
+    this.#updater = new Updater(io)
+    this.#order = new KeyOrder(this.#updater)
+    this.#shards = new ShardedCaller(io, directory, this.#order, (shard, ownerOf) => {
+      return new Caller(serversIo, directory, shard, ownerOf, events)
+    })
+    this.#watcher = new Watcher(serversIo, directory)
     this.#timeoutMs = timeoutMs
     this.#wallMs = () => io.clock.wallMs()
     this.#locker = new Locker({
       io,
-      watcher,
-      call: (request) => shards.call(request, timeoutMs, undefined),
+      watcher: this.#watcher,
+      call: (request) => this.#shards.call(request, timeoutMs, undefined),
     })
   }
 

@@ -52,9 +52,9 @@ export class ShardedCaller {
     return this.#callerOf(shard, Math.max(shardCount, shard + 1))
   }
 
-  /** Runs the initial server discovery. @throws StoreError `unreachable` or `login` */
-  start(): Promise<void> {
-    return this.#unsharded.start()
+  /** See `Caller`. */
+  discover(): Promise<Error | null> {
+    return this.#unsharded.discover()
   }
 
   call<T>(request: LibraryRequest, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {

@@ -105,7 +105,9 @@ describe('connect', () => {
   test('reports the failure of each address that it tried', async () => {
     const cluster = new FakeCluster()
     cluster.balancer(2, [], null)
-    const failed = cluster.connect(['host:1', 'host:2'])
+    const failed = connect(['host:1', 'host:2'], { io: cluster.io })
+    watch(failed)
+    await cluster.advance(5_000)
     await expect(failed).rejects.toMatchObject({ code: 'unreachable', definite: true })
     await expect(failed).rejects.toThrow(
       /^connect: load balancer host:1 can't be reached \(ECONNREFUSED\).*; load balancer host:2 knows no server: nobody does$/,
@@ -381,8 +383,8 @@ describe('retries', () => {
   test('backoff grows until the timeout, and the last failure is the error', async () => {
     const { cluster, client, leader } = await play()
     const atMs: number[] = []
-    leader.answer = () => {
-      atMs.push(cluster.nowMs)
+    leader.answer = (request) => {
+      if (request.startsWith('set')) atMs.push(cluster.nowMs)
       return NO_LEADER
     }
     const call = watch(client.set('k', 'v', { timeoutMs: 4_000 }))
@@ -401,7 +403,8 @@ describe('retries', () => {
   /** As a server that has no leader: it waits for one. */
   function refuseLate({ cluster, leader, follower }: Played, afterMs: number): void {
     leader.answer = (request, connection) => {
-      if (request !== 'status') cluster.io.timers.after(afterMs, () => connection.send(NO_LEADER))
+      if (request.startsWith('set'))
+        cluster.io.timers.after(afterMs, () => connection.send(NO_LEADER))
       return null
     }
     follower.answer = leader.answer
@@ -417,7 +420,8 @@ describe('retries', () => {
     expect((call.error as StoreError).message).toMatch(
       /^set k: not stored: no leader, says server host:1\d: try again later \(tried for 40\d\d of 5000 ms: too little time is left for another attempt\)$/,
     )
-    expect([...leader.calls, ...follower.calls]).toHaveLength(2)
+    const sets = [...leader.calls, ...follower.calls].filter((request) => request.startsWith('set'))
+    expect(sets).toHaveLength(2)
     await cluster.advance(1_000)
   })
 
@@ -637,9 +641,11 @@ describe('timeouts and abort signals', () => {
     const { cluster, client, leader } = await play()
     leader.answer = () => null
     const call = watch(client.set('k', 'v', { timeoutMs: 2_000 }))
+    await cluster.settle()
+    const { connection } = leader
     await cluster.advance(2_000)
     expect(call.error).toMatchObject({ code: 'timeout', definite: false })
-    expect(cluster.openCount).toBe(0)
+    expect(connection.isClosed).toBe(true)
   })
 })
 

@@ -1,8 +1,10 @@
 /** An in-memory implementation of `Client`, with failure injection for writes. */
+import { EventEmitter } from 'node:events'
 import type {
   CallOptions,
   Change,
   Client,
+  ClientEvents,
   Item,
   ReadOptions,
   Value,
@@ -19,7 +21,7 @@ function unsupported(): never {
   throw new Error('the fake client does not have this call')
 }
 
-export class FakeClient implements Client, Inspector {
+export class FakeClient extends EventEmitter<ClientEvents> implements Client, Inspector {
   readonly items = new Map<string, StoredItem>()
   /** The options of each read. */
   readonly reads: ReadOptions[] = []
