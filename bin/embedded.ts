@@ -15,17 +15,17 @@ import { assertFree, freePort, io } from './lib/io.ts'
 
 export interface ServeOptions {
   /** Default: 127.0.0.1. */
-  readonly host?: string
+  readonly host?: string | undefined
   /** Default, and with 0: a free port. */
-  readonly port?: number
+  readonly port?: number | undefined
   /** The data directory, which is kept. Default: a temporary directory, which `close` removes. */
-  readonly data?: string
+  readonly data?: string | undefined
   /** The memory limit for items, in bytes. Default: 64 MiB. */
-  readonly memoryLimit?: number
+  readonly memoryLimit?: number | undefined
   /** Prefixes of keys that are never evicted. */
-  readonly keep?: readonly string[]
+  readonly keep?: readonly string[] | undefined
   /** Default: as in the data directory. The first prefix in `keep` turns it on. */
-  readonly cacheMode?: boolean
+  readonly cacheMode?: boolean | undefined
 }
 
 export interface RunningServer {
@@ -35,6 +35,8 @@ export interface RunningServer {
   readonly port: number
   /** Stops the server. Rejects with the error that stopped it earlier, such as a disk failure. */
   close(): Promise<void>
+  /** Calls `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
 }
 
 const OPTIONS = ['host', 'port', 'data', 'memoryLimit', 'keep', 'cacheMode']
@@ -95,7 +97,7 @@ function assertValid(options: ServeOptions): void {
 }
 
 async function start(
-  options: ServeOptions & Required<Pick<ServeOptions, 'host' | 'port' | 'data'>>,
+  options: ServeOptions & { host: string; port: number; data: string },
   cleanUp: () => void,
 ): Promise<RunningServer> {
   const { host, port, data: directory, memoryLimit, keep, cacheMode } = options
@@ -138,5 +140,5 @@ async function start(
     cleanUp()
     if (failure) throw failure
   }
-  return { address: addressText(client), host, port, close }
+  return { address: addressText(client), host, port, close, [Symbol.asyncDispose]: close }
 }

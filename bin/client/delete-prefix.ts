@@ -55,7 +55,8 @@ export async function runDeletePrefix(
   flags: DeleteFlags,
 ): Promise<number> {
   const { prefix = '', dryRun = false, json = false } = flags
-  const keys = context.client.keys({ prefix, ...callOptions(context) })
+  const options = { prefix, ...callOptions(context), [IS_LISTED]: true }
+  const keys = context.client.keys(options)
   const count = dryRun ? await listKeys(keys, json) : await deleteKeys(io, context, keys)
   const what = `${keysText(count)} ${dryRun ? 'would be deleted' : 'deleted'}`
   if (json) process.stdout.write(`${printableJson({ prefix, count, dryRun })}\n`)

@@ -1,9 +1,11 @@
 /**
  * Runs `raftcached client watch`, which prints one line for each change until it is interrupted.
  */
+
 import { explain } from '../../src/admin/explain.ts'
-import type { Client, WatchEvent, WatchOptions } from '../../src/client/api.ts'
+import type { Client, WatchEvent } from '../../src/client/api.ts'
 import { keyBytes } from '../../src/client/key-strings.ts'
+import { IS_LISTED } from '../../src/client/list-keys.ts'
 import { decodeUtf8 } from '../../src/protocol/latin1.ts'
 import { onOneLine, printableJson, valueJson } from '../../src/protocol/printable.ts'
 import { EXIT, errorJson, UsageError } from './outcome.ts'
@@ -40,7 +42,7 @@ export async function runWatch(
   key: string | undefined,
   { prefix = '', json, timeout }: WatchFlags,
 ): Promise<number> {
-  const options: WatchOptions = timeout === undefined ? {} : { timeoutMs: timeout }
+  const options = { timeoutMs: timeout, [IS_LISTED]: true }
   const show = (event: WatchEvent) =>
     print(json ? printableJson(eventJson(event)) : eventLine(event))
   if (key === undefined) {

@@ -25,26 +25,31 @@ export type Cluster = Where | readonly Where[] | { readonly servers: readonly Wh
 /** Options of `connect`. */
 export interface ConnectOptions {
   /** The user and password to log in with, if the servers were started with `--auth-file`. */
-  readonly login?: Login | null
+  readonly login?: Login | null | undefined
   /**
    * Connects with TLS, for servers and load balancers started with `--tls-cert`. With `true`, their
    * certificates must be signed by an authority that Node trusts.
    */
-  readonly tls?: boolean | ClientTls | null
+  readonly tls?: boolean | ClientTls | null | undefined
   /** The timeout of `connect`, and the default for each call, in milliseconds. Default: 5,000. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
   /** Aborts `connect`. It has no effect on a client that was returned. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
+  /**
+   * Is put before every key that a call names, and removed from every key that it returns. `keys`,
+   * `watch` and `flushAll` then cover only the keys with this prefix.
+   */
+  readonly keyPrefix?: string | undefined
   /** Replaces clock, timers and network in tests. */
-  readonly io?: Io
+  readonly io?: Io | undefined
 }
 
 /** Options of every call. */
 export interface CallOptions {
   /** The timeout of the call in milliseconds, including retries. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
   /** Aborts the call immediately. A write that was already sent may still take effect. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options of `get` and `gets`. */
@@ -57,22 +62,22 @@ export interface ReadOptions extends CallOptions {
    * - `local`: one server answers immediately from its own copy, which may be stale. A later local
    *   read may even return an older value.
    */
-  readonly read?: 'linearizable' | 'local'
+  readonly read?: 'linearizable' | 'local' | undefined
 }
 
 /** Options of calls that store a value. Passing a number instead sets `expiresInS`. */
 export interface WriteOptions extends CallOptions {
   /** A number from 0 to 2^32 - 1 that is stored with the value. */
-  readonly flags?: number
+  readonly flags?: number | undefined
   /**
    * Expires the item after this many whole seconds. Default: 0, no expiry. Beyond thirty days, the
    * expiry time is computed with this machine's clock.
    */
-  readonly expiresInS?: number
+  readonly expiresInS?: number | undefined
   /** An alias of `expiresInS`, also in seconds. */
-  readonly ttl?: number
+  readonly ttl?: number | undefined
   /** Expires the item at this time, rounded up to a second. Use it instead of `expiresInS`. */
-  readonly expiresAt?: Date
+  readonly expiresAt?: Date | undefined
 }
 
 /** Options of `incr` and `decr`. */
@@ -81,37 +86,39 @@ export interface CountOptions extends Omit<WriteOptions, 'flags'> {
    * Creates a missing item with this number, which is then the result. The expiry options apply
    * only to an item that is created.
    */
-  readonly initial?: number | bigint
+  readonly initial?: number | bigint | undefined
 }
+
+type InitialCountOptions = CountOptions & { readonly initial: number | bigint }
 
 /** Options of `delete`. */
 export interface DeleteOptions extends CallOptions {
   /** Deletes the item only if it still has this CAS unique. */
-  readonly casUnique?: bigint
+  readonly casUnique?: bigint | undefined
 }
 
 /** Options of `flushAll`. Without `timeoutMs`, it waits for as long as the flush makes progress. */
 export interface FlushOptions extends CallOptions {
   /** Flushes after this many seconds, instead of immediately. */
-  readonly delayS?: number
+  readonly delayS?: number | undefined
   /** Removes kept keys and locks too, even in cache mode. */
-  readonly all?: boolean
+  readonly all?: boolean | undefined
 }
 
 /** Options of `keys`. The timeout applies to each wait for a server that has failed. */
 export interface KeysOptions extends CallOptions {
   /** Default: all keys. */
-  readonly prefix?: string
+  readonly prefix?: string | undefined
 }
 
 /** Options of `lock`. */
 export interface LockOptions {
   /** The lease in whole seconds: how long the lock outlasts a holder that has died. Default: 10. */
-  readonly expiresInS?: number
+  readonly expiresInS?: number | undefined
   /** Fails with the code `conflict` after waiting this long; 0 tries once. Default: no limit. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
   /** Ends the wait. It has no effect on a lock that was acquired. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** A lock that is held. It renews itself until it is released or lost. */
@@ -166,9 +173,9 @@ export interface WatchOptions {
    * How long the watch may be out of sync before it says so, in milliseconds. Default: 5,000,
    * whatever the client's timeout is.
    */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
   /** Ends the iteration, without an error. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options of `watch` for one key. The callbacks run while the iterator is being awaited. */
@@ -177,13 +184,13 @@ export interface KeyWatchOptions extends WatchOptions {
    * Called when the watch has been out of sync for `timeoutMs`; it then keeps trying. Without this
    * callback, the iterator throws the error instead.
    */
-  readonly onStale?: (error: StoreError) => void
+  readonly onStale?: ((error: StoreError) => void) | undefined
   /** Called when the watch is in sync: at its start, and again after `onStale`. */
-  readonly onSynced?: () => void
+  readonly onSynced?: (() => void) | undefined
 }
 
-/** A value to store. Do not change the bytes of a Buffer until the call has succeeded or failed. */
-export type Value = Buffer | string
+/** A value to store. Do not change its bytes until the call has succeeded or failed. */
+export type Value = Uint8Array | string
 
 /** The callback of `update`. Returns a value, null to delete the item, or undefined to keep it. */
 export type Change = (
@@ -274,12 +281,14 @@ export interface Client extends EventEmitter<ClientEvents> {
    * @param by The amount to add. Default: 1.
    * @returns the new number, or null if the key has no value and `initial` is not given.
    */
+  incr(key: string, by: number | bigint, options: InitialCountOptions): Promise<bigint>
   incr(key: string, by?: number | bigint, options?: CountOptions): Promise<bigint | null>
   /**
    * Decrements a number stored as decimal digits, stopping at 0.
    * @param by The amount to subtract. Default: 1.
    * @returns the new number, or null if the key has no value and `initial` is not given.
    */
+  decr(key: string, by: number | bigint, options: InitialCountOptions): Promise<bigint>
   decr(key: string, by?: number | bigint, options?: CountOptions): Promise<bigint | null>
   /**
    * Changes when an item expires.
@@ -299,7 +308,8 @@ export interface Client extends EventEmitter<ClientEvents> {
   ttl(key: string, options?: CallOptions): Promise<number | null>
   /**
    * Yields each key with a prefix once, in no particular order. A key that is created or deleted
-   * meanwhile may be yielded or not. The servers scan all keys, whatever the prefix.
+   * meanwhile may be yielded or not. The servers scan all keys, whatever the prefix. Keys with
+   * spaces or control characters, which only other clients can store, are left out.
    */
   keys(options?: KeysOptions): AsyncIterableIterator<string>
   /**
@@ -316,7 +326,8 @@ export interface Client extends EventEmitter<ClientEvents> {
   update(key: string, change: Change, options?: WriteOptions | number): Promise<Buffer | null>
   /**
    * Removes all items. In cache mode it removes only the evictable ones, unless `all` is set. A failed
-   * flush may have cleared some shards; `definite` is then false.
+   * flush may have cleared some shards; `definite` is then false. With a `keyPrefix`, it deletes the
+   * keys with that prefix one by one, and needs `all` in cache mode.
    */
   flushAll(options?: FlushOptions): Promise<void>
   /**

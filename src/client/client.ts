@@ -8,7 +8,6 @@ import type { Io } from '../io/io.ts'
 import { codeOf } from '../io/io.ts'
 import { createNodeIo } from '../io/node-js.ts'
 import { contextFor } from '../io/tls.ts'
-import { checkAllKeys, checkLock, checkWrite } from './ambiguous-calls.ts'
 import type {
   CallOptions,
   Change,
@@ -37,11 +36,14 @@ import { Directory } from './cluster/directory.ts'
 import { TRIES_ONCE, untilDiscovered } from './discovery.ts'
 import { StoreError } from './errors.ts'
 import { ConnectionEvents } from './events.ts'
+import { flushPrefix } from './flush-prefix.ts'
 import { INSPECT, type Inspector, type ItemState, inspectRequest } from './inspect.ts'
 import { KeyOrder } from './key-order.ts'
+import { KeyPrefix } from './key-prefix.ts'
 import { IS_LISTED, listKeys } from './list-keys.ts'
 import { Locker } from './lock.ts'
 import { withLogin } from './login.ts'
+import { checkOnlyField, checkOptions } from './option-names.ts'
 import {
   arithmeticRequest,
   casKeepingRequest,
@@ -65,7 +67,7 @@ import {
 import { ShardedCaller } from './shards.ts'
 import { withTls } from './tls.ts'
 import { Updater } from './updater.ts'
-import { iterate, keyStates, prefixEvent, targetOf } from './watch/iterators.ts'
+import { iterate, keyStates, prefixEvents, targetOf } from './watch/iterators.ts'
 import { WATCH_TIMEOUT_MS, Watcher } from './watch/watcher.ts'
 import { parseCluster } from './where.ts'
 import { writeOptionsOf } from './write-options.ts'
@@ -115,6 +117,7 @@ export function connect(cluster: Cluster, options: ConnectOptions = {}): Promise
 }
 
 function checkedTls(given: true | ClientTls): ClientTls {
+  if (typeof given === 'object') checkOptions('connect: tls', given)
   try {
     if (given !== true && typeof given !== 'object') throw new Error('it must be true or an object')
     const tls = given === true ? {} : { ...given }
@@ -136,8 +139,10 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
   readonly #locker: Locker
   readonly #updater: Updater
   readonly #watcher: Watcher
+  readonly #prefix: KeyPrefix
   readonly #timeoutMs: number
   readonly #wallMs: () => number
+  readonly #compoundCalls = new Set<Promise<unknown>>()
   #closing: Promise<void> | null = null
 
   static async connect(cluster: Cluster, options: ConnectOptions): Promise<Client> {
@@ -156,6 +161,8 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
   constructor(cluster: Cluster, options: ConnectOptions) {
     super()
     const { balancers, servers } = parseCluster(cluster)
+    checkOptions('connect', options)
+    this.#prefix = new KeyPrefix(options.keyPrefix)
     const timeoutMs = checkedTimeout('connect', options.timeoutMs, TIMEOUT_MS)
     const tls = options.tls ? checkedTls(options.tls) : null
     const io = withTls(options.io ?? createNodeIo(), tls && (() => tls))
@@ -196,12 +203,19 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     options: ReadOptions | undefined,
   ): Promise<(T | null) & Map<string, T>> {
     if (Array.isArray(key) && key.length === 0) return Promise.resolve(new Map() as never)
-    return this.#call(verb, options, () => {
+    const prefix = this.#prefix
+    const result = this.#call<never>(verb, options, () => {
+      checkOptions(verb, options)
       const isLocal = isLocalRead(verb, options)
-      return Array.isArray(key)
-        ? getManyRequest(verb, key, isLocal)
-        : getRequest(verb, key as string, isLocal)
+      if (!Array.isArray(key)) return getRequest(verb, prefix.add(key as string), isLocal)
+      return getManyRequest(
+        verb,
+        key.map((each) => prefix.add(each)),
+        isLocal,
+      )
     })
+    if (prefix.text === '' || !Array.isArray(key)) return result
+    return result.then((found) => prefix.removeFromAll(found) as never)
   }
 
   set(
@@ -261,17 +275,24 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
 
   #store<T>(
     verb: LibraryStoreVerb,
-    key: string,
+    name: string,
     value: Value,
     given: WriteOptions | number | undefined,
     surplus: readonly unknown[],
     casUnique?: bigint,
   ): Promise<T> {
+    const key = this.#prefix.add(name)
     const limits = typeof given === 'number' ? undefined : given
     const createRequest = (): LibraryRequest => {
       const options = writeOptionsOf(verb, given)
-      checkWrite(verb, options, surplus, casUnique)
-      if (verb === 'set' && options && Object.hasOwn(options, IS_LISTED)) {
+      checkOptions(verb, options, surplus)
+      if (((options as DeleteOptions | undefined)?.casUnique ?? casUnique) !== casUnique) {
+        throw new StoreError(
+          'invalid',
+          'cas: the option casUnique differs from the argument: give it once',
+        )
+      }
+      if (verb === 'set' && isListed(options)) {
         return setListedRequest(key, value, options, this.#wallMs)
       }
       return storeRequest(verb, key, value, options, this.#wallMs, casUnique)
@@ -298,11 +319,12 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     throw refusal
   }
 
-  delete(key: string, options?: DeleteOptions, ...surplus: unknown[]): Promise<boolean> {
+  delete(name: string, options?: DeleteOptions, ...surplus: unknown[]): Promise<boolean> {
+    const key = this.#prefix.add(name)
     const cas = options?.casUnique
     const outcome = this.#call<boolean | string>('delete', options, () => {
-      checkWrite('delete', options, surplus, cas)
-      if (Object.hasOwn(options || {}, IS_LISTED)) return deleteListedRequest(key)
+      checkOptions('delete', options, surplus)
+      if (isListed(options)) return deleteListedRequest(key)
       return cas === undefined ? deleteRequest(key) : deleteIfRequest(key, cas)
     })
     return cas === undefined
@@ -310,27 +332,25 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
       : outcome.then((word) => word === 'deleted')
   }
 
-  incr(
-    key: string,
-    by: number | bigint = 1,
-    options?: CountOptions,
-    ...surplus: unknown[]
-  ): Promise<bigint | null> {
-    return this.#call('incr', options, () => {
-      checkWrite('incr', options, surplus)
-      return arithmeticRequest('incr', key, by, options, this.#wallMs)
-    })
+  incr(key: string, by?: number | bigint, options?: CountOptions, ...surplus: unknown[]) {
+    return this.#count('incr', key, by, options, surplus)
   }
 
-  decr(
+  decr(key: string, by?: number | bigint, options?: CountOptions, ...surplus: unknown[]) {
+    return this.#count('decr', key, by, options, surplus)
+  }
+
+  /** Without `initial`, the result may also be null, as the overloads of `Client` say. */
+  #count(
+    verb: 'incr' | 'decr',
     key: string,
     by: number | bigint = 1,
-    options?: CountOptions,
-    ...surplus: unknown[]
-  ): Promise<bigint | null> {
-    return this.#call('decr', options, () => {
-      checkWrite('decr', options, surplus)
-      return arithmeticRequest('decr', key, by, options, this.#wallMs)
+    options: CountOptions | undefined,
+    surplus: readonly unknown[],
+  ): Promise<bigint> {
+    return this.#call(verb, options, () => {
+      checkOptions(verb, options, surplus)
+      return arithmeticRequest(verb, this.#prefix.add(key), by, options, this.#wallMs)
     })
   }
 
@@ -341,8 +361,8 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     ...surplus: unknown[]
   ): Promise<boolean> {
     return this.#call('touch', options, () => {
-      checkWrite('touch', options, surplus)
-      return touchRequest(key, expiresInS, this.#wallMs)
+      checkOptions('touch', options, surplus)
+      return touchRequest(this.#prefix.add(key), expiresInS, this.#wallMs)
     })
   }
 
@@ -353,75 +373,112 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     ...surplus: unknown[]
   ): Promise<Buffer | null> {
     return this.#call('getAndTouch', options, () => {
-      checkWrite('getAndTouch', options, surplus)
-      return getAndTouchRequest(key, expiresInS, this.#wallMs)
+      checkOptions('getAndTouch', options, surplus)
+      return getAndTouchRequest(this.#prefix.add(key), expiresInS, this.#wallMs)
     })
   }
 
   async ttl(key: string, options?: CallOptions): Promise<number | null> {
-    const leftS = await this.#call<number | null>('ttl', options, () => timeLeftRequest(key))
+    const leftS = await this.#call<number | null>('ttl', options, () => {
+      checkOptions('ttl', options)
+      return timeLeftRequest(this.#prefix.add(key))
+    })
     return leftS === 0 ? Number.POSITIVE_INFINITY : leftS
   }
 
   async *keys(given: KeysOptions = {}, ...surplus: unknown[]): AsyncIterableIterator<string> {
-    if (this.#closing) throw closedError('keys')
     // Plain JavaScript may pass the prefix itself; ignoring it would list all keys.
     const options: KeysOptions = typeof given === 'string' ? { prefix: given } : given
-    checkAllKeys('keys', options, surplus, ['prefix'])
-    const prefix = options.prefix ?? ''
+    checkOptions('keys', options, surplus)
+    for await (const stored of this.#storedKeys(options.prefix ?? '', options)) {
+      const key = this.#shownKey(stored, options)
+      if (key !== null) yield key
+    }
+  }
+
+  #storedKeys(prefix: string, options: CallOptions): AsyncIterable<string> {
     const timeoutMs = checkedTimeout('keys', options.timeoutMs, this.#timeoutMs)
-    const start = () => this.#watcher.watch({ ...targetOf({ prefix }), isKeysOnly: true })
-    yield* listKeys(start, this.#io.timers, timeoutMs, options.signal)
+    const target = targetOf({ prefix: this.#prefix.addToPrefix(prefix) })
+    if (this.#closing) throw closedError('keys')
+    const start = () => this.#watcher.watch({ ...target, isKeysOnly: true })
+    return listKeys(start, this.#io.timers, timeoutMs, options.signal)
+  }
+
+  /** @returns null for a key that `keys` and `watch` leave out. */
+  #shownKey(stored: string, options: object): string | null {
+    return isListed(options) ? stored : this.#prefix.remove(stored)
   }
 
   flushAll(given?: FlushOptions, ...surplus: unknown[]): Promise<void> {
     // Plain JavaScript may pass the delay itself; ignoring it would flush at once.
     const options: FlushOptions | undefined = typeof given === 'number' ? { delayS: given } : given
+    if (this.#prefix.text !== '') return this.#flushPrefix(options ?? {}, surplus)
     return this.#call('flushAll', given, () => {
-      checkAllKeys('flushAll', options, surplus, ['delayS', 'all'])
+      checkOptions('flushAll', options, surplus)
       const request = flushRequest(options?.delayS ?? 0, options?.all === true, this.#wallMs)
       return { ...request, isLong: options?.timeoutMs === undefined }
     })
   }
 
+  async #flushPrefix(options: FlushOptions, surplus: readonly unknown[]): Promise<void> {
+    if (this.#closing) throw closedError('flushAll')
+    checkOptions('flushAll', options, surplus)
+    const timeoutMs = checkedTimeout('flushAll', options.timeoutMs, this.#timeoutMs)
+    const { signal } = options
+    const anyRead = timeLeftRequest(this.#prefix.text)
+    const turn = this.#order.enterAll()
+    const flushing = flushPrefix(options, {
+      untilTurn: () => this.#shards.callInTurn(turn, anyRead, timeoutMs, signal),
+      keys: () => this.#storedKeys('', options),
+      call: (request) => this.#shards.call(request, timeoutMs, signal),
+    })
+    await this.#track(flushing.finally(() => this.#order.leave(turn)))
+  }
+
+  /** Makes `close` wait for a call that consists of several requests. */
+  #track<T>(call: Promise<T>): Promise<T> {
+    this.#compoundCalls.add(call)
+    return call.finally(() => this.#compoundCalls.delete(call))
+  }
+
   stats(about = '', options?: CallOptions): Promise<Map<string, string>> {
-    return this.#call('stats', options, () => statsRequest(about))
+    return this.#call('stats', options, () => {
+      checkOptions('stats', options)
+      return statsRequest(about)
+    })
   }
 
   async update(
-    key: string,
+    name: string,
     change: Change,
     given?: WriteOptions | number,
     ...surplus: unknown[]
   ): Promise<Buffer | null> {
     if (this.#closing) throw closedError('update')
     const options = writeOptionsOf('update', given) ?? {}
-    checkWrite('update', options, surplus)
+    checkOptions('update', options, surplus)
     const timeoutMs = checkedTimeout('update', options.timeoutMs, this.#timeoutMs)
     const { signal } = options
+    const key = this.#prefix.add(name)
     const read = getRequest('gets', key, false)
     const turn = this.#order.enterKey(key, 'exclusive')
     const call = <T>(request: LibraryRequest, leftMs: number) =>
       this.#shards.callInTurn<T>(turn, request, leftMs, signal)
-    try {
-      return await this.#updater.update(key, change, timeoutMs, signal, {
-        gets: (leftMs) => call(read, leftMs),
-        add: (value, leftMs) =>
-          call(storeRequest('add', key, value, options, this.#wallMs), leftMs),
-        cas: (value, item, leftMs) => {
-          const { casUnique } = item
-          const write = { ...options, flags: options.flags ?? item.flags }
-          const isKeeping = write.expiresInS === undefined && write.expiresAt === undefined
-          const request = isKeeping
-            ? casKeepingRequest(key, value, write, casUnique)
-            : storeRequest('cas', key, value, write, this.#wallMs, casUnique)
-          return call(request, leftMs)
-        },
-        deleteIf: (casUnique, leftMs) => call(deleteIfRequest(key, casUnique), leftMs),
-      })
-    } finally {
-      this.#order.leave(turn)
-    }
+    const updating = this.#updater.update(key, change, timeoutMs, signal, {
+      gets: (leftMs) => call(read, leftMs),
+      add: (value, leftMs) => call(storeRequest('add', key, value, options, this.#wallMs), leftMs),
+      cas: (value, item, leftMs) => {
+        const { casUnique } = item
+        const write = { ...options, flags: options.flags ?? item.flags }
+        const isKeeping = write.expiresInS === undefined && write.expiresAt === undefined
+        const request = isKeeping
+          ? casKeepingRequest(key, value, write, casUnique)
+          : storeRequest('cas', key, value, write, this.#wallMs, casUnique)
+        return call(request, leftMs)
+      },
+      deleteIf: (casUnique, leftMs) => call(deleteIfRequest(key, casUnique), leftMs),
+    })
+    return this.#track(updating.finally(() => this.#order.leave(turn)))
   }
 
   watch(key: string, options?: KeyWatchOptions): AsyncIterableIterator<WatchedItem | null>
@@ -432,24 +489,41 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
   watch(what: string | { readonly prefix: string }, options: KeyWatchOptions = {}) {
     const start = () => {
       if (this.#closing) throw closedError('watch')
+      checkOptions('watch', options)
       const timeoutMs = checkedTimeout('watch', options.timeoutMs, WATCH_TIMEOUT_MS)
-      return this.#watcher.watch(targetOf(what), timeoutMs)
+      if (typeof what === 'string')
+        return this.#watcher.watch(targetOf(this.#prefix.add(what)), timeoutMs)
+      checkOnlyField('watch', what ?? {}, 'prefix')
+      return this.#watcher.watch(
+        targetOf({ prefix: this.#prefix.addToPrefix(what?.prefix) }),
+        timeoutMs,
+      )
     }
     return typeof what === 'string'
       ? iterate(start, options.signal, keyStates(options))
-      : iterate(start, options.signal, prefixEvent)
+      : iterate(
+          start,
+          options.signal,
+          prefixEvents((key) => this.#shownKey(key, options)),
+        )
   }
 
   async lock(name: string, given?: LockOptions): Promise<Lock> {
     if (this.#closing) throw closedError('lock')
-    const { expiresInS = LEASE_S, timeoutMs, signal } = writeOptionsOf('lock', given) ?? {}
-    checkLock(given)
+    const options = writeOptionsOf('lock', given)
+    checkOptions('lock', options)
+    const { expiresInS = LEASE_S, timeoutMs, signal } = options ?? {}
     if (timeoutMs !== 0) checkedTimeout('lock', timeoutMs, 0)
-    return this.#locker.lock({ name, expiresInS, timeoutMs: timeoutMs ?? null, signal })
+    return this.#locker.lock({
+      name: this.#prefix.add(name),
+      expiresInS,
+      timeoutMs: timeoutMs ?? null,
+      signal,
+    })
   }
 
   [INSPECT](key: string, options?: CallOptions): Promise<ItemState | null> {
-    return this.#call('inspect', options, () => inspectRequest(key))
+    return this.#call('inspect', options, () => inspectRequest(this.#prefix.add(key)))
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -465,7 +539,7 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     const releasing = this.#locker.close()
     this.#watcher.close()
     await releasing
-    await this.#updater.idle()
+    await Promise.allSettled(this.#compoundCalls)
     await this.#shards.idle()
     await this.#shards.close()
   }
@@ -497,6 +571,10 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
       return Promise.reject(error)
     }
   }
+}
+
+function isListed(options: object | undefined): boolean {
+  return Object.hasOwn(options || {}, IS_LISTED)
 }
 
 function closedError(verb: string): StoreError {

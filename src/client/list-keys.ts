@@ -6,8 +6,8 @@ import { onAbort } from './on-abort.ts'
 import type { Watch } from './watch/watch.ts'
 
 /**
- * An internal option of `delete`: the key comes from `keys`. Other clients may have stored it with
- * spaces or control characters, which the library otherwise rejects.
+ * An internal option for keys that other clients have stored with spaces or control characters.
+ * With it, `keys` and `watch` yield them, and `set` and `delete` accept them.
  */
 export const IS_LISTED = Symbol('isListed')
 

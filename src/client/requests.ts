@@ -329,8 +329,13 @@ function writeValue(
   if (bytes <= TEXT_BYTES_MAX) {
     return write(verb, key, `${line}${latin1Of(value, bytes)}\r\n`, readReply)
   }
-  const body = typeof value === 'string' ? Buffer.from(value) : value
-  return write(verb, key, line, readReply, body)
+  return write(verb, key, line, readReply, bufferOf(value))
+}
+
+/** Copies no bytes. */
+export function bufferOf(value: Value): Buffer {
+  if (typeof value === 'string') return Buffer.from(value)
+  return Buffer.isBuffer(value) ? value : Buffer.from(value.buffer, value.byteOffset, value.length)
 }
 
 function write(
@@ -405,8 +410,9 @@ function badKey(verb: string, key: unknown): StoreError {
 
 function byteLength(verb: string, key: string, value: Value): number {
   const isText = typeof value === 'string'
-  if (!isText && !Buffer.isBuffer(value)) {
-    throw invalid(verb, key, 'a value must be a Buffer or a string', typeof value)
+  // Unlike `instanceof`, this recognizes an array from another realm, such as a test sandbox.
+  if (!isText && value?.[Symbol.toStringTag] !== 'Uint8Array') {
+    throw invalid(verb, key, 'a value must be a string, a Buffer or a Uint8Array', typeof value)
   }
   const bytes = isText ? Buffer.byteLength(value) : value.length
   if (bytes > ITEM_SIZE_BOUNDS.max) {
@@ -423,7 +429,7 @@ function flagsOf(verb: string, key: string, options: WriteOptions | undefined): 
 }
 
 function latin1Of(value: Value, bytes: number): string {
-  if (typeof value !== 'string') return value.toString('latin1')
+  if (typeof value !== 'string') return bufferOf(value).toString('latin1')
   return value.length === bytes ? value : Buffer.from(value).toString('latin1')
 }
 

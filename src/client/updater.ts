@@ -17,7 +17,7 @@ import { type Change, type Item, UPDATE_ATTEMPTS_MAX, type Value } from './api.t
 import { StoreError } from './errors.ts'
 import type { Updates } from './key-order.ts'
 import { onAbort } from './on-abort.ts'
-import { shownKey } from './requests.ts'
+import { bufferOf, shownKey } from './requests.ts'
 import { WaitingLines } from './waiting-lines.ts'
 
 /** The calls that an update is made of. */
@@ -35,49 +35,33 @@ export class Updater implements Updates {
   readonly #lines = new WaitingLines()
   /** Tasks that a callback has started inherit its entry, and may outlive it. */
   readonly #callback = new AsyncLocalStorage<{ isRunning: boolean }>()
-  #count = 0
-  #onIdle: (() => void) | null = null
 
   constructor(io: Io) {
     this.#io = io
   }
 
   get isInCallback(): boolean {
-    return this.#count > 0 && this.#callback.getStore()?.isRunning === true
+    return this.#callback.getStore()?.isRunning === true
   }
 
   has(key: string): boolean {
     return this.#lines.has(key)
   }
 
-  /** Resolves when no update is in flight. */
-  idle(): Promise<void> {
-    if (this.#count === 0) return Promise.resolve()
-    return new Promise((resolve) => {
-      this.#onIdle = resolve
-    })
-  }
-
   /**
    * @returns the value that the key has afterwards.
    * @throws StoreError, or what `change` throws
    */
-  async update(
+  update(
     key: string,
     change: Change,
     timeoutMs: number,
     signal: AbortSignal | undefined,
     calls: UpdateCalls,
   ): Promise<Buffer | null> {
-    this.#count++
-    try {
-      const run = () => this.#update(key, change, timeoutMs, signal, calls)
-      if (signal?.aborted || (this.isInCallback && this.has(key))) return await run()
-      return await this.#runInLine(key, signal ?? new AbortController().signal, run)
-    } finally {
-      this.#count--
-      if (this.#count === 0) this.#onIdle?.()
-    }
+    const run = () => this.#update(key, change, timeoutMs, signal, calls)
+    if (signal?.aborted || (this.isInCallback && this.has(key))) return run()
+    return this.#runInLine(key, signal ?? new AbortController().signal, run)
   }
 
   async #runInLine<T>(key: string, signal: AbortSignal, run: () => Promise<T>): Promise<T> {
@@ -150,8 +134,4 @@ export class Updater implements Updates {
 
 function isPromise(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as PromiseLike<unknown> | null)?.then === 'function'
-}
-
-function bufferOf(value: Value): Buffer {
-  return typeof value === 'string' ? Buffer.from(value) : value
 }

@@ -3,6 +3,7 @@ import type { Address } from '../io/io.ts'
 import { splitAddress } from '../io/io.ts'
 import type { Cluster, Where } from './api.ts'
 import { StoreError } from './errors.ts'
+import { checkOnlyField } from './option-names.ts'
 
 export interface Asked {
   readonly balancers: readonly Address[]
@@ -12,6 +13,7 @@ export interface Asked {
 /** @throws StoreError `invalid` if an address is malformed. */
 export function parseCluster(cluster: Cluster): Asked {
   if (typeof cluster === 'object' && cluster !== null && 'servers' in cluster) {
+    checkOnlyField('connect', cluster, 'servers')
     return { balancers: [], servers: parseList(cluster.servers, 'server') }
   }
   const list = Array.isArray(cluster) ? cluster : [cluster as Where]

@@ -1,12 +1,7 @@
-/**
- * Normalizes the expiry options. An unrecognized one is rejected: plain JavaScript has no compiler
- * to catch it, and ignoring it would store the item forever. Pure.
- */
+/** Normalizes the forms in which an expiry may be given. Pure. */
 import type { WriteOptions } from './api.ts'
 import { StoreError } from './errors.ts'
 
-/** Names that other libraries use for an expiry, in differing units. */
-const EXPIRY_NAME = /^(ttl|exp$|expir|exptime|[ep]x(at)?$|lifetime|max_?age)/i
 /** 1973 in Unix milliseconds. A smaller number is a duration or Unix seconds, or is not a time. */
 const PLAUSIBLE_MS_MIN = 1e11
 
@@ -36,10 +31,6 @@ export function writeOptionsOf(
   // Read as a time in 1970, it would delete the item.
   const isMistaken = !isDate(expiresAt) && Number(expiresAt) < PLAUSIBLE_MS_MIN
   if (isMistaken) refuse('expiresAt is not a Date')
-  if (hasExpiry) return given
-  for (const [name, value] of Object.entries(given)) {
-    if (value && EXPIRY_NAME.test(name)) refuse(`there is no option ${name}`)
-  }
   return given
 }
 

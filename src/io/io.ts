@@ -251,12 +251,12 @@ export interface ServerTls {
 /** A client's TLS settings. Certificates and keys are PEM-encoded. */
 export interface ClientTls {
   /** The authorities trusted to sign server certificates. Default: those that Node trusts. */
-  readonly ca?: string | Buffer | readonly (string | Buffer)[]
+  readonly ca?: string | Buffer | readonly (string | Buffer)[] | undefined
   /** The client's own certificate and key, for servers that require one. */
-  readonly cert?: string | Buffer
-  readonly key?: string | Buffer
+  readonly cert?: string | Buffer | undefined
+  readonly key?: string | Buffer | undefined
   /** The name that server certificates must contain. Default: the host being connected to. */
-  readonly servername?: string
+  readonly servername?: string | undefined
 }
 
 export type ListenTls = SharedKeys | ServerTls

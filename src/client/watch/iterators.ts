@@ -60,8 +60,13 @@ export function iterate<T>(
   }
 }
 
-export function prefixEvent(event: WatchEvent): WatchEvent {
-  return 'key' in event ? { ...event, key: keyString(event.key) } : event
+/** @param shownKeyOf Returns the key to yield for a stored key; null to leave its events out. */
+export function prefixEvents(shownKeyOf: (stored: string) => string | null): Translate<WatchEvent> {
+  return (event) => {
+    if (!('key' in event)) return event
+    const key = shownKeyOf(keyString(event.key))
+    return key === null ? undefined : { ...event, key }
+  }
 }
 
 /** Translates the events of one key into its states. */

@@ -16,10 +16,12 @@ interface RequestParts {
 }
 
 /** The single-key methods that `RecordedClient` calls. */
-type Calls = Pick<
-  Client,
-  'set' | 'add' | 'replace' | 'append' | 'prepend' | 'cas' | 'delete' | 'incr' | 'decr'
-> & { get(key: string): Promise<Buffer | null>; gets(key: string): Promise<Item | null> }
+type Calls = Pick<Client, 'set' | 'add' | 'replace' | 'append' | 'prepend' | 'cas' | 'delete'> & {
+  get(key: string): Promise<Buffer | null>
+  gets(key: string): Promise<Item | null>
+  incr(key: string, by?: number | bigint): Promise<bigint | null>
+  decr(key: string, by?: number | bigint): Promise<bigint | null>
+}
 
 export class HttpStoreClient implements Calls {
   readonly #ports: readonly number[]

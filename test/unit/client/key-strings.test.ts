@@ -1,10 +1,11 @@
 /** Keys that are not UTF-8, in the library and in the output of `raftcached client watch`. */
 import { expect, test } from 'vitest'
 import { eventJson, eventLine } from '../../../bin/client/watch.ts'
+import type { WatchEvent } from '../../../src/client/api.ts'
 import { keyBytes, keyString } from '../../../src/client/key-strings.ts'
 import { hashOfUtf8 } from '../../../src/client/placing.ts'
 import { deleteRequest } from '../../../src/client/requests.ts'
-import { prefixEvent } from '../../../src/client/watch/iterators.ts'
+import { prefixEvents } from '../../../src/client/watch/iterators.ts'
 import { hashOf as hashOfBytes } from '../../../src/protocol/key-hash.ts'
 import { bytesOf } from '../../../src/protocol/latin1.ts'
 
@@ -28,7 +29,7 @@ test('a listed key addresses its own item and shard', () => {
 })
 
 test('raftcached client watch prints the bytes of a key', () => {
-  const event = prefixEvent({ type: 'delete', key: 'p/\xfe' })
+  const event = prefixEvents((key) => key)({ type: 'delete', key: 'p/\xfe' }) as WatchEvent
   expect(eventLine(event)).toBe('delete p/\\xfe')
   expect(eventJson(event)).toEqual({ type: 'delete', key: 'p/\udcfe', keyBase64: 'cC/+' })
 })

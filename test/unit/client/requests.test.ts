@@ -196,7 +196,7 @@ describe('validation before sending', () => {
     [
       'a value that is no text',
       () => set('k', 5),
-      'a value must be a Buffer or a string: "number"',
+      'a value must be a string, a Buffer or a Uint8Array: "number"',
     ],
     ['flags below 0', () => set('k', '', { flags: -1 }), 'flags must be'],
     ['flags beyond 32 bits', () => set('k', '', { flags: 2 ** 32 }), 'flags must be'],

@@ -53,9 +53,10 @@ test.each<unknown>([
   )
 })
 
-test('other options of a program are ignored', async () => {
-  const options = { experiment: 1, expires: undefined, flags: 3 }
+test('one object of options serves reads and writes, and may hold undefined', async () => {
+  const options = { timeoutMs: 100, read: 'linearizable', expiresAt: undefined, flags: 3 } as const
   expect(await sentBy((client) => client.set('k', 'v', options))).toContain('set k 3 0 1')
+  expect(await sentBy((client) => client.gets('k', options))).toBe('gets k')
 })
 
 test('a number given to flushAll is its delay', async () => {
@@ -127,16 +128,36 @@ test('an item from gets, null and a callback are accepted as options', async () 
 })
 
 test.each<[string, ...unknown[]]>([
-  ['set', 'k', 'v', { overwrite: true, version: undefined, retries: 3, expectedSize: 3 }],
-  ['add', 'k', 'v', { overwrite: false, version: 2 }],
-  ['delete', 'k', { casUnique: 5n, version: 5n }],
-  ['delete', 'k', { casUnique: undefined, overwrite: false }],
-  ['flushAll', { logger: undefined }],
-  ['lock', 'k', { wait: true, noWait: false, retries: -1 }],
-  ['lock', 'k', { wait: 0, timeoutMs: 0 }],
-  ['lock', 'k', { blockId: 7, leaseTimeout: 30, waitIntervalMs: 50 }],
-  ['lock', 'k', { timeout: 5, signal: new AbortController().signal }],
-])('the harmless options of call %#, of %s, are ignored', async (verb, ...args) => {
-  const sent = await sentBy((client) => Reflect.apply(client[verb as 'set'], client, args))
-  expect(sent).not.toMatch(/^invalid/)
+  ['get', 'k'],
+  ['gets', ['k']],
+  ['set', 'k', 'v'],
+  ['add', 'k', 'v'],
+  ['delete', 'k'],
+  ['incr', 'k', 1],
+  ['ttl', 'k'],
+  ['update', 'k', () => 'v'],
+  ['stats', ''],
+  ['flushAll'],
+  ['lock', 'k'],
+])('%s names an unknown option, and sends nothing', async (verb, ...args) => {
+  const sent = await sentBy((client) =>
+    Reflect.apply(client[verb as 'set'], client, [...args, { retries: 3 }]),
+  )
+  expect(sent).toMatch(/^invalid: \w+: there is no option retries: use [^|\n]*$/)
+})
+
+test('watch and connect reject unknown options too', async () => {
+  const unknown = { db: 3 } as never
+  expect(await sentBy((client) => client.watch('k', unknown).next())).toMatch(/no option db/)
+  const cluster = new FakeCluster()
+  await expect(cluster.connect('host:1', unknown)).rejects.toThrow('no option db')
+  await expect(cluster.connect('host:1', { tls: unknown })).rejects.toThrow('no option db')
+  const misplaced = { servers: ['host:1'], keyPrefix: 'a:' }
+  await expect(cluster.connect(misplaced)).rejects.toThrow('keyPrefix cannot stand beside servers')
+})
+
+test('a Uint8Array is a value, of which only the viewed part is sent', async () => {
+  const value = new TextEncoder().encode('<hello>').subarray(1, -1)
+  expect(await sentBy((client) => client.set('k', value))).toBe('set k 0 0 5\r\nhello')
+  expect(await sentBy((client) => client.set('k', new Uint16Array(1) as never))).toMatch(/^invalid/)
 })

@@ -98,12 +98,12 @@ export class FakeClient extends EventEmitter<ClientEvents> implements Client, In
     return this.items.delete(key)
   }
 
-  incr(key: string, by: number | bigint = 1): Promise<bigint | null> {
-    return this.#count(key, BigInt(by))
+  incr(key: string, by: number | bigint = 1): Promise<bigint> {
+    return this.#count(key, BigInt(by)) as Promise<bigint>
   }
 
-  decr(key: string, by: number | bigint = 1): Promise<bigint | null> {
-    return this.#count(key, -BigInt(by))
+  decr(key: string, by: number | bigint = 1): Promise<bigint> {
+    return this.#count(key, -BigInt(by)) as Promise<bigint>
   }
 
   async touch(key: string, expiresInS: number): Promise<boolean> {
