@@ -30,8 +30,10 @@ export async function withClient<T>(
   })
   const timeoutMs = flags.timeout
   const cluster = clusterWith(io, flags, wayIn)
+  const { login, tls } = wayIn
   const options = {
-    ...wayIn,
+    login,
+    tls: tls && { ca: tls.ca, cert: tls.cert, key: tls.key },
     io: ioToReach(io, flags),
     ...(timeoutMs === undefined ? {} : { timeoutMs }),
     [TRIES_ONCE]: true,

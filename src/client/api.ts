@@ -117,6 +117,8 @@ export interface LockOptions {
   readonly expiresInS?: number | undefined
   /** Fails with the code `conflict` after waiting this long; 0 tries once. Default: no limit. */
   readonly timeoutMs?: number | undefined
+  /** Names the holder. It becomes the value of the lock's key, which others can read or watch. */
+  readonly holder?: string | undefined
   /** Ends the wait. It has no effect on a lock that was acquired. */
   readonly signal?: AbortSignal | undefined
 }
@@ -140,15 +142,15 @@ export interface Lock {
 }
 
 /** A value with its metadata. */
-export interface Item {
-  readonly value: Buffer
+export interface Item<T = Buffer> {
+  readonly value: T
   readonly flags: number
   /** The item's version, which changes on every modification. Pass it to `cas`. */
   readonly casUnique: bigint
 }
 
 /** An item as a watch reports it. */
-export interface WatchedItem extends Item {
+export interface WatchedItem<T = Buffer> extends Item<T> {
   /** When the item expires, in Unix milliseconds; null if it never does. */
   readonly expiresAtMs: number | null
 }
@@ -161,8 +163,8 @@ export interface WatchedItem extends Item {
  * - `stale`: the watch has been out of sync for `timeoutMs`. It keeps trying, and then yields the
  *   differences and `synced`.
  */
-export type WatchEvent =
-  | { readonly type: 'put'; readonly key: string; readonly item: WatchedItem }
+export type WatchEvent<T = Buffer> =
+  | { readonly type: 'put'; readonly key: string; readonly item: WatchedItem<T> }
   | { readonly type: 'delete'; readonly key: string }
   | { readonly type: 'synced' }
   | { readonly type: 'stale'; readonly error: StoreError }
@@ -193,9 +195,22 @@ export interface KeyWatchOptions extends WatchOptions {
 export type Value = Uint8Array | string
 
 /** The callback of `update`. Returns a value, null to delete the item, or undefined to keep it. */
-export type Change = (
-  value: Buffer | null,
-) => Value | null | undefined | PromiseLike<Value | null | undefined>
+export type Change<In = Value, Out = Buffer> = (
+  value: Out | null,
+) => In | null | undefined | PromiseLike<In | null | undefined>
+
+/** The callback of `getOrSet`. */
+export type Compute<T = Value> = () => T | PromiseLike<T>
+
+/** What the tracing channel `raftcached:call` publishes about a call. */
+export interface CallTrace {
+  /** The method, such as `get`. */
+  readonly operation: string
+  /** The key's first word with its separator, such as `user:`; empty if it has none. */
+  readonly keyGroup: string
+  /** Set if the call has failed. A `StoreError` has its code here, but not its usual message. */
+  readonly error?: Error
+}
 
 /** The events of a client. They alternate, and need no reaction: the client reconnects by itself. */
 export interface ClientEvents {
@@ -203,6 +218,90 @@ export interface ClientEvents {
   disconnect: [error: StoreError]
   /** The store answers again. */
   connect: []
+}
+
+/** The calls that carry values. They store the type `In`, and return the type `Out`. */
+export interface Values<In, Out = In> {
+  /**
+   * Reads the value of a key.
+   * @returns the value, or null if the key has none.
+   */
+  get(key: string, options?: ReadOptions): Promise<Out | null>
+  /**
+   * Reads the values of many keys, at most 512 KiB of keys at once.
+   * @returns a Map from key to value, without the keys that have no value.
+   */
+  get(keys: readonly string[], options?: ReadOptions): Promise<Map<string, Out>>
+  /**
+   * Reads an item: its value, its flags and its CAS unique.
+   * @returns the item, or null if the key has none.
+   */
+  gets(key: string, options?: ReadOptions): Promise<Item<Out> | null>
+  /**
+   * Reads the items of many keys, at most 512 KiB of keys at once.
+   * @returns a Map from key to item, without the keys that have none.
+   */
+  gets(keys: readonly string[], options?: ReadOptions): Promise<Map<string, Item<Out>>>
+
+  /** Stores a value, whether or not the key has one already. */
+  set(key: string, value: In, options?: WriteOptions | number): Promise<void>
+  /**
+   * Stores a value only if the key has none yet.
+   * @returns whether it was stored.
+   */
+  add(key: string, value: In, options?: WriteOptions | number): Promise<boolean>
+  /**
+   * Stores a value only if the key has one already.
+   * @returns whether it was stored.
+   */
+  replace(key: string, value: In, options?: WriteOptions | number): Promise<boolean>
+  /**
+   * Stores a value only if the item has not changed since `gets` returned it.
+   * @param casUnique The `casUnique` of that item.
+   * @returns `stored`, `exists` if the item has changed since, or `notFound` if it is gone.
+   */
+  cas(
+    key: string,
+    value: In,
+    casUnique: bigint,
+    options?: WriteOptions | number,
+  ): Promise<'stored' | 'exists' | 'notFound'>
+  /**
+   * Reads the value of a key, and changes its expiry in the same step.
+   * @returns the value, or null if the key has none.
+   */
+  getAndTouch(key: string, expiresInS: number, options?: CallOptions): Promise<Out | null>
+  /**
+   * Atomically changes the value of a key with a function, retrying if another client modifies it.
+   *
+   * Reads the value, calls `change` and writes the result back, at most `UPDATE_ATTEMPTS_MAX`
+   * times. An existing item keeps its flags and expiry unless `options` overrides them.
+   * @param change Called once per attempt with the value, or null if there is none. Returns the new
+   * value, null to delete the item, or undefined to leave it unchanged. It may be async; the
+   * timeout does not count the time that it waits. Later calls on the key wait for it, except for
+   * those that it makes itself.
+   * @returns the key's resulting value, or null.
+   */
+  update(key: string, change: Change<In, Out>, options?: WriteOptions | number): Promise<Out | null>
+  /**
+   * Reads the value of a key. If it has none, one caller among all clients computes and stores it,
+   * and the others wait. If that caller's process dies, another takes over within 10 s.
+   * @param compute If it throws, nothing is stored, and this client's waiting callers get its error.
+   * @param options Only a `timeoutMs` that is given here limits the wait for the computation.
+   */
+  getOrSet(key: string, compute: Compute<In>, options?: WriteOptions | number): Promise<Out>
+  /**
+   * Yields the key's current item, or null if it has none, and then each change: writes, deletes,
+   * expiry, eviction and flushes. It converges on the current state and never goes backwards, but
+   * may skip intermediate values. It starts when it is first awaited, and ends with `break`, the
+   * signal or `close`.
+   */
+  watch(key: string, options?: KeyWatchOptions): AsyncIterableIterator<WatchedItem<Out> | null>
+  /** Watches all keys with a prefix: yields their items, then `synced`, then their changes. */
+  watch(
+    keys: { readonly prefix: string },
+    options?: WatchOptions,
+  ): AsyncIterableIterator<WatchEvent<Out>>
 }
 
 /**
@@ -215,40 +314,14 @@ export interface ClientEvents {
  * Calls on different keys are independent. Local reads keep no order, and a write that has failed
  * with an unknown outcome may still take effect after later calls.
  */
-export interface Client extends EventEmitter<ClientEvents> {
+export interface Client extends Values<Value, Buffer>, EventEmitter<ClientEvents> {
+  /** Returns the calls that carry values, with strings in UTF-8 instead of Buffers. */
+  strings(): Values<string>
   /**
-   * Reads the value of a key.
-   * @returns the value, or null if the key has none.
+   * Returns the calls that carry values, with values that are stored as JSON. Reading anything else
+   * fails with the code `notJson`. Nothing checks that a stored value has the type `T`.
    */
-  get(key: string, options?: ReadOptions): Promise<Buffer | null>
-  /**
-   * Reads the values of many keys, at most 512 KiB of keys at once.
-   * @returns a Map from key to value, without the keys that have no value.
-   */
-  get(keys: readonly string[], options?: ReadOptions): Promise<Map<string, Buffer>>
-  /**
-   * Reads an item: its value, its flags and its CAS unique.
-   * @returns the item, or null if the key has none.
-   */
-  gets(key: string, options?: ReadOptions): Promise<Item | null>
-  /**
-   * Reads the items of many keys, at most 512 KiB of keys at once.
-   * @returns a Map from key to item, without the keys that have none.
-   */
-  gets(keys: readonly string[], options?: ReadOptions): Promise<Map<string, Item>>
-
-  /** Stores a value, whether or not the key has one already. */
-  set(key: string, value: Value, options?: WriteOptions | number): Promise<void>
-  /**
-   * Stores a value only if the key has none yet.
-   * @returns whether it was stored.
-   */
-  add(key: string, value: Value, options?: WriteOptions | number): Promise<boolean>
-  /**
-   * Stores a value only if the key has one already.
-   * @returns whether it was stored.
-   */
-  replace(key: string, value: Value, options?: WriteOptions | number): Promise<boolean>
+  json<T = unknown>(): Values<T>
   /**
    * Adds bytes to the end of a key's value.
    * @returns whether they were added. They are not if the key has no value, or if the result would
@@ -260,17 +333,6 @@ export interface Client extends EventEmitter<ClientEvents> {
    * @returns whether they were added, as for `append`.
    */
   prepend(key: string, value: Value, options?: CallOptions): Promise<boolean>
-  /**
-   * Stores a value only if the item has not changed since `gets` returned it.
-   * @param casUnique The `casUnique` of that item.
-   * @returns `stored`, `exists` if the item has changed since, or `notFound` if it is gone.
-   */
-  cas(
-    key: string,
-    value: Value,
-    casUnique: bigint,
-    options?: WriteOptions | number,
-  ): Promise<'stored' | 'exists' | 'notFound'>
   /**
    * Deletes the item of a key.
    * @returns whether an item was deleted.
@@ -297,11 +359,6 @@ export interface Client extends EventEmitter<ClientEvents> {
    */
   touch(key: string, expiresInS: number, options?: CallOptions): Promise<boolean>
   /**
-   * Reads the value of a key, and changes its expiry in the same step.
-   * @returns the value, or null if the key has none.
-   */
-  getAndTouch(key: string, expiresInS: number, options?: CallOptions): Promise<Buffer | null>
-  /**
    * Reads how long an item has left.
    * @returns whole seconds; Infinity if the item does not expire; null if the key has no value.
    */
@@ -312,18 +369,6 @@ export interface Client extends EventEmitter<ClientEvents> {
    * spaces or control characters, which only other clients can store, are left out.
    */
   keys(options?: KeysOptions): AsyncIterableIterator<string>
-  /**
-   * Atomically changes the value of a key with a function, retrying if another client modifies it.
-   *
-   * Reads the value, calls `change` and writes the result back, at most `UPDATE_ATTEMPTS_MAX`
-   * times. An existing item keeps its flags and expiry unless `options` overrides them.
-   * @param change Called once per attempt with the value, or null if there is none. Returns the new
-   * value, null to delete the item, or undefined to leave it unchanged. It may be async; the
-   * timeout does not count the time that it waits. Later calls on the key wait for it, except for
-   * those that it makes itself.
-   * @returns the key's resulting value, or null.
-   */
-  update(key: string, change: Change, options?: WriteOptions | number): Promise<Buffer | null>
   /**
    * Removes all items. In cache mode it removes only the evictable ones, unless `all` is set. A failed
    * flush may have cleared some shards; `definite` is then false. With a `keyPrefix`, it deletes the
@@ -337,18 +382,6 @@ export interface Client extends EventEmitter<ClientEvents> {
    * @returns a Map from name to value.
    */
   stats(about?: string, options?: CallOptions): Promise<Map<string, string>>
-  /**
-   * Yields the key's current item, or null if it has none, and then each change: writes, deletes,
-   * expiry, eviction and flushes. It converges on the current state and never goes backwards, but
-   * may skip intermediate values. It starts when it is first awaited, and ends with `break`, the
-   * signal or `close`.
-   */
-  watch(key: string, options?: KeyWatchOptions): AsyncIterableIterator<WatchedItem | null>
-  /** Watches all keys with a prefix: yields their items, then `synced`, then their changes. */
-  watch(
-    keys: { readonly prefix: string },
-    options?: WatchOptions,
-  ): AsyncIterableIterator<WatchEvent>
   /**
    * Waits until no other client holds the lock, and acquires it. Waiters are served only roughly in order.
    * @param name The lock's key. It must not be used for anything else.

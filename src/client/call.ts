@@ -6,7 +6,7 @@ import { onceLineOf, type WriteNumber, type WriteSequencer } from './cluster/seq
 import type { StoreError } from './errors.ts'
 import type { Failure } from './failures.ts'
 import { ItemCollector, type RawItem } from './item-collector.ts'
-import type { Turn, TurnHolder } from './key-order.ts'
+import type { KeyTurn, TurnHolder } from './key-order.ts'
 import type { LibraryRequest } from './requests.ts'
 
 /**
@@ -19,13 +19,13 @@ export type CallState = 'behind' | 'waiting' | 'attempting' | 'backingOff' | 'se
 interface Outcome {
   readonly resolve: (result: unknown) => void
   readonly reject: (error: StoreError) => void
-  readonly onSettled: (turn: Turn) => void
+  readonly onSettled: (turn: KeyTurn) => void
 }
 
 export class Call implements Retryable, TurnHolder {
   readonly owner: CallOwner
   readonly request: LibraryRequest
-  readonly turn: Turn
+  readonly turn: KeyTurn
   readonly isWrite: boolean
   readonly timeoutMs: number
   deadlineMs: number
@@ -57,7 +57,7 @@ export class Call implements Retryable, TurnHolder {
   constructor(
     owner: CallOwner,
     request: LibraryRequest,
-    turn: Turn,
+    turn: KeyTurn,
     timeoutMs: number,
     nowMs: number,
     outcome: Outcome,

@@ -29,10 +29,10 @@ import { LANES, type LaneName, laneOf } from './cluster/servers.ts'
 import { ERROR_CODES } from './errors.ts'
 import { type Failure, failureOf, mismatchOf, storeErrorOf } from './failures.ts'
 import type { RawItem } from './item-collector.ts'
-import { Turn } from './key-order.ts'
+import { KeyTurn } from './key-order.ts'
 import { LoginError } from './login.ts'
 import { onAbort } from './on-abort.ts'
-import { Outage, type OutageObserver } from './outage.ts'
+import { OutageDetector, type OutageObserver } from './outage.ts'
 import { PendingCalls } from './pending-calls.ts'
 import { isLibraryKey, type LibraryRequest, timeLeftRequest, UNEXPECTED } from './requests.ts'
 
@@ -68,7 +68,7 @@ export class Caller implements RouteOwner, CallOwner {
   readonly #ownerOf: OwnerOf
   readonly #route: ShardRoute
   readonly #alarm: Alarm
-  readonly #outage: Outage
+  readonly #outage: OutageDetector
   readonly #calls = new PendingCalls()
   /** Per lane, the calls in the state `waiting`, in call order. */
   #waiting: Record<LaneName, Call[]> = { reads: [], writes: [] }
@@ -95,10 +95,10 @@ export class Caller implements RouteOwner, CallOwner {
         timeLeftRequest(isLibraryKey(key) ? key : PROBE_KEY),
         UNLIMITED,
         signal,
-        new Turn(),
+        new KeyTurn(),
         () => {},
       )
-    this.#outage = new Outage(probe, observer)
+    this.#outage = new OutageDetector(probe, observer)
     this.#route = new ShardRoute(io, directory, shard, this)
     this.numbers = this.#route.numbers
   }
@@ -114,8 +114,8 @@ export class Caller implements RouteOwner, CallOwner {
     request: LibraryRequest,
     timeoutMs: number,
     signal: AbortSignal | undefined,
-    turn: Turn,
-    onSettled: (turn: Turn) => void,
+    turn: KeyTurn,
+    onSettled: (turn: KeyTurn) => void,
   ): Promise<T> {
     return new Promise<unknown>((resolve, reject) => {
       const nowMs = this.#io.clock.monotonicMs()

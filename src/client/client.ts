@@ -15,6 +15,7 @@ import type {
   ClientEvents,
   ClientTls,
   Cluster,
+  Compute,
   ConnectOptions,
   CountOptions,
   DeleteOptions,
@@ -26,6 +27,7 @@ import type {
   LockOptions,
   ReadOptions,
   Value,
+  Values,
   WatchEvent,
   WatchedItem,
   WatchOptions,
@@ -36,6 +38,7 @@ import { Directory } from './cluster/directory.ts'
 import { TRIES_ONCE, untilDiscovered } from './discovery.ts'
 import { StoreError } from './errors.ts'
 import { ConnectionEvents } from './events.ts'
+import { Filler } from './filler.ts'
 import { flushPrefix } from './flush-prefix.ts'
 import { INSPECT, type Inspector, type ItemState, inspectRequest } from './inspect.ts'
 import { KeyOrder } from './key-order.ts'
@@ -66,6 +69,8 @@ import {
 } from './requests.ts'
 import { ShardedCaller } from './shards.ts'
 import { withTls } from './tls.ts'
+import { traced } from './tracing.ts'
+import { type Codec, JSON_VALUES, STRINGS, TypedValues } from './typed-values.ts'
 import { Updater } from './updater.ts'
 import { iterate, keyStates, prefixEvents, targetOf } from './watch/iterators.ts'
 import { WATCH_TIMEOUT_MS, Watcher } from './watch/watcher.ts'
@@ -75,11 +80,13 @@ import { writeOptionsOf } from './write-options.ts'
 export type {
   Address,
   CallOptions,
+  CallTrace,
   Change,
   Client,
   ClientEvents,
   ClientTls,
   Cluster,
+  Compute,
   ConnectOptions,
   CountOptions,
   DeleteOptions,
@@ -92,6 +99,7 @@ export type {
   Login,
   ReadOptions,
   Value,
+  Values,
   WatchEvent,
   WatchedItem,
   WatchOptions,
@@ -136,6 +144,7 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
   readonly #io: Io
   readonly #shards: ShardedCaller
   readonly #order: KeyOrder
+  readonly #filler: Filler
   readonly #locker: Locker
   readonly #updater: Updater
   readonly #watcher: Watcher
@@ -170,6 +179,7 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     const directory = new Directory(io, serversIo, balancers, servers)
     const events = new ConnectionEvents(this, io.timers)
     this.#io = io
+    this.#filler = new Filler(io.timers)
     this.#updater = new Updater(io)
     this.#order = new KeyOrder(this.#updater)
     this.#shards = new ShardedCaller(io, directory, this.#order, (shard, ownerOf) => {
@@ -183,6 +193,14 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
       watcher: this.#watcher,
       call: (request) => this.#shards.call(request, timeoutMs, undefined),
     })
+  }
+
+  strings(): Values<string> {
+    return new TypedValues(this, STRINGS)
+  }
+
+  json<T>(): Values<T> {
+    return new TypedValues(this, JSON_VALUES as Codec<T>)
   }
 
   get(key: string, options?: ReadOptions): Promise<Buffer | null>
@@ -412,7 +430,9 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
   flushAll(given?: FlushOptions, ...surplus: unknown[]): Promise<void> {
     // Plain JavaScript may pass the delay itself; ignoring it would flush at once.
     const options: FlushOptions | undefined = typeof given === 'number' ? { delayS: given } : given
-    if (this.#prefix.text !== '') return this.#flushPrefix(options ?? {}, surplus)
+    if (this.#prefix.text !== '') {
+      return traced('flushAll', '', () => this.#flushPrefix(options ?? {}, surplus))
+    }
     return this.#call('flushAll', given, () => {
       checkOptions('flushAll', options, surplus)
       const request = flushRequest(options?.delayS ?? 0, options?.all === true, this.#wallMs)
@@ -426,6 +446,7 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     const timeoutMs = checkedTimeout('flushAll', options.timeoutMs, this.#timeoutMs)
     const { signal } = options
     const anyRead = timeLeftRequest(this.#prefix.text)
+    this.#filler.onWrite('')
     const turn = this.#order.enterAll()
     const flushing = flushPrefix(options, {
       untilTurn: () => this.#shards.callInTurn(turn, anyRead, timeoutMs, signal),
@@ -448,11 +469,20 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     })
   }
 
-  async update(
+  update(
+    key: string,
+    change: Change,
+    options?: WriteOptions | number,
+    ...surplus: unknown[]
+  ): Promise<Buffer | null> {
+    return traced('update', key, () => this.#update(key, change, options, surplus))
+  }
+
+  async #update(
     name: string,
     change: Change,
-    given?: WriteOptions | number,
-    ...surplus: unknown[]
+    given: WriteOptions | number | undefined,
+    surplus: readonly unknown[],
   ): Promise<Buffer | null> {
     if (this.#closing) throw closedError('update')
     const options = writeOptionsOf('update', given) ?? {}
@@ -461,6 +491,7 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     const { signal } = options
     const key = this.#prefix.add(name)
     const read = getRequest('gets', key, false)
+    this.#filler.onWrite(key)
     const turn = this.#order.enterKey(key, 'exclusive')
     const call = <T>(request: LibraryRequest, leftMs: number) =>
       this.#shards.callInTurn<T>(turn, request, leftMs, signal)
@@ -479,6 +510,51 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
       deleteIf: (casUnique, leftMs) => call(deleteIfRequest(key, casUnique), leftMs),
     })
     return this.#track(updating.finally(() => this.#order.leave(turn)))
+  }
+
+  getOrSet(
+    key: string,
+    compute: Compute,
+    options?: WriteOptions | number,
+    ...surplus: unknown[]
+  ): Promise<Buffer> {
+    return traced('getOrSet', key, () => this.#getOrSet(key, compute, options, surplus))
+  }
+
+  async #getOrSet(
+    name: string,
+    compute: Compute,
+    given: WriteOptions | number | undefined,
+    surplus: readonly unknown[],
+  ): Promise<Buffer> {
+    if (this.#closing) throw closedError('getOrSet')
+    const options = writeOptionsOf('getOrSet', given) ?? {}
+    checkOptions('getOrSet', options, surplus)
+    if (typeof compute !== 'function') {
+      throw new StoreError(
+        'invalid',
+        'getOrSet: the second argument must be a function that computes the value',
+      )
+    }
+    const timeoutMs = checkedTimeout('getOrSet', options.timeoutMs, this.#timeoutMs)
+    const key = this.#prefix.add(name)
+    const read = getRequest('get', key, false)
+    const call = <T>(request: LibraryRequest) =>
+      this.#shards.call<T>(request, this.#timeoutMs, undefined)
+    return this.#filler.getOrSet(key, options, {
+      getFirst: () => this.#shards.call(read, timeoutMs, options.signal),
+      get: () => call(read),
+      lock: async (name) => {
+        if (this.#closing) throw closedError('getOrSet')
+        return this.#locker.lock({ name, expiresInS: LEASE_S, timeoutMs: null, signal: undefined })
+      },
+      compute,
+      prepareAdd: (value) => {
+        const request = storeRequest('add', key, value, options, this.#wallMs)
+        return () => call(request)
+      },
+      track: (fill) => this.#track(fill),
+    })
   }
 
   watch(key: string, options?: KeyWatchOptions): AsyncIterableIterator<WatchedItem | null>
@@ -508,7 +584,11 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
         )
   }
 
-  async lock(name: string, given?: LockOptions): Promise<Lock> {
+  lock(name: string, options?: LockOptions): Promise<Lock> {
+    return traced('lock', name, () => this.#lock(name, options))
+  }
+
+  async #lock(name: string, given: LockOptions | undefined): Promise<Lock> {
     if (this.#closing) throw closedError('lock')
     const options = writeOptionsOf('lock', given)
     checkOptions('lock', options)
@@ -516,6 +596,7 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     if (timeoutMs !== 0) checkedTimeout('lock', timeoutMs, 0)
     return this.#locker.lock({
       name: this.#prefix.add(name),
+      holder: given?.holder,
       expiresInS,
       timeoutMs: timeoutMs ?? null,
       signal,
@@ -566,7 +647,10 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     try {
       if (this.#closing) throw closedError(verb)
       const timeoutMs = checkedTimeout(verb, options?.timeoutMs, this.#timeoutMs)
-      return this.#shards.call<T>(createRequest(), timeoutMs, options?.signal)
+      const request = createRequest()
+      if (!request.isRead) this.#filler.onWrite(request.key)
+      const key = request.key.slice(this.#prefix.text.length)
+      return traced(verb, key, () => this.#shards.call<T>(request, timeoutMs, options?.signal))
     } catch (error) {
       return Promise.reject(error)
     }

@@ -10,6 +10,8 @@ export const ERROR_CODES = {
   tooLarge: true,
   /** `incr` or `decr` was called for a value that is not a number. */
   notNumber: true,
+  /** A value that was read through `json()` is not JSON. */
+  notJson: true,
   /** The cluster has no memory or disk space left for the value. */
   noRoom: true,
   /** The write was not applied, and never will be. */

@@ -12,19 +12,19 @@
  */
 import type { LibraryRequest } from './requests.ts'
 
-export type Access = 'read' | 'write' | 'exclusive'
+export type KeyAccess = 'read' | 'write' | 'exclusive'
 
 /** The common line. No key is empty. */
 const ALL_KEYS = ''
 
 interface Group {
   readonly key: string
-  readonly access: Access
+  readonly access: KeyAccess
   size: number
   /** The turns that wait for it to run; null once it runs. */
-  blocked: Turn[] | null
+  blocked: KeyTurn[] | null
   /** Its newest turn that has a single key. */
-  last: Turn | null
+  last: KeyTurn | null
   next: Group | null
 }
 
@@ -34,12 +34,12 @@ export interface TurnHolder {
 }
 
 /** A call's place in the lines of its keys. */
-export class Turn {
+export class KeyTurn {
   /** The request that is being sent in this turn. */
   holder: TurnHolder | null = null
   /** Its neighbours in its key's group. */
-  previous: Turn | null = null
-  next: Turn | null = null
+  previous: KeyTurn | null = null
+  next: KeyTurn | null = null
   /** How many of its groups do not run yet. */
   blockedCount = 0
   readonly groups: Group[] = []
@@ -56,7 +56,7 @@ export class KeyOrder {
   /** The last group of each line. */
   readonly #lines = new Map<string, Group>()
   /** The turns to notify. A loop does that, because each notification may end another turn. */
-  readonly #due: Turn[] = []
+  readonly #due: KeyTurn[] = []
   #isNotifying = false
 
   constructor(updates: Updates) {
@@ -64,14 +64,14 @@ export class KeyOrder {
   }
 
   /** Takes the turn of a call that is a single request. */
-  enter({ verb, key, keys, isRead, isLocal, isUnordered }: LibraryRequest): Turn {
-    if (isLocal || isUnordered) return new Turn()
+  enter({ verb, key, keys, isRead, isLocal, isUnordered }: LibraryRequest): KeyTurn {
+    if (isLocal || isUnordered) return new KeyTurn()
     if (verb === 'flushAll') return this.enterAll()
     return keys ? this.#enterMany(keys) : this.enterKey(key, isRead ? 'read' : 'write')
   }
 
-  enterKey(key: string, access: Access): Turn {
-    const turn = new Turn()
+  enterKey(key: string, access: KeyAccess): KeyTurn {
+    const turn = new KeyTurn()
     if (this.#updates.isInCallback && this.#waitsForUpdate(key)) return turn
     this.#join(turn, ALL_KEYS, 'read')
     const group = this.#join(turn, key, access)
@@ -81,14 +81,14 @@ export class KeyOrder {
     return turn
   }
 
-  enterAll(): Turn {
-    const turn = new Turn()
+  enterAll(): KeyTurn {
+    const turn = new KeyTurn()
     if (!this.#updates.isInCallback) this.#join(turn, ALL_KEYS, 'exclusive')
     return turn
   }
 
-  #enterMany(keys: readonly string[]): Turn {
-    const turn = new Turn()
+  #enterMany(keys: readonly string[]): KeyTurn {
+    const turn = new KeyTurn()
     if (this.#updates.isInCallback && keys.some((key) => this.#waitsForUpdate(key))) return turn
     this.#join(turn, ALL_KEYS, 'read')
     for (const key of keys) this.#join(turn, key, 'read')
@@ -100,7 +100,7 @@ export class KeyOrder {
     return this.#updates.has(key) || Boolean(this.#lines.get(ALL_KEYS)?.blocked)
   }
 
-  #join(turn: Turn, key: string, access: Access): Group {
+  #join(turn: KeyTurn, key: string, access: KeyAccess): Group {
     const last = this.#lines.get(key)
     let group = last
     if (group?.access !== access || access === 'exclusive') {
@@ -117,7 +117,7 @@ export class KeyOrder {
     return group
   }
 
-  leave(turn: Turn): void {
+  leave(turn: KeyTurn): void {
     const { previous, next } = turn
     turn.holder = turn.previous = turn.next = null
     if (previous) previous.next = next

@@ -1,6 +1,7 @@
 /** Converts between the keys that a program uses and those in the store, which begin with `keyPrefix`. Pure. */
 import { KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { StoreError } from './errors.ts'
+import { FILL_LOCK_SUFFIX } from './filler.ts'
 import { isLibraryKey } from './requests.ts'
 
 export class KeyPrefix {
@@ -28,10 +29,13 @@ export class KeyPrefix {
 
   /**
    * @param stored A key that a server has listed.
-   * @returns null if no call would accept it. Other clients can store keys with spaces.
+   * @returns null if no call would accept it. Other clients can store keys with spaces. The
+   * locks of `getOrSet` are left out too.
    */
   remove(stored: string): string | null {
-    return stored !== this.text && isLibraryKey(stored) ? stored.slice(this.text.length) : null
+    const isShown =
+      stored !== this.text && isLibraryKey(stored) && !stored.endsWith(FILL_LOCK_SUFFIX)
+    return isShown ? stored.slice(this.text.length) : null
   }
 
   removeFromAll<T>(found: Map<string, T>): Map<string, T> {

@@ -1,5 +1,6 @@
 /**
- * Implements `lock`. A lock is an item that expires, is never evicted, and has a random value.
+ * Implements `lock`. A lock is an item that expires, is never evicted, and has its holder's
+ * name or a random value.
  *
  * The CAS unique of the write that created it is the fencing token. A renewal keeps that CAS unique,
  * and both renewal and release compare it, so neither affects a later holder.
@@ -35,6 +36,7 @@ interface LeaseContext extends QueueContext {
 
 export interface LockTask {
   readonly name: string
+  readonly holder?: string | undefined
   readonly expiresInS: number
   /** How long to wait for another holder; null for no limit. */
   readonly timeoutMs: number | null
@@ -44,6 +46,7 @@ export interface LockTask {
 /** A call that is acquiring a lock. */
 interface Wait {
   readonly name: string
+  readonly holder: string | undefined
   readonly expiresInS: number
   readonly stop: AbortSignal
   /** Whether to give back a lock that arrives after `stop`. A timeout keeps it. */
@@ -62,7 +65,7 @@ export class Locker {
     this.#context = { ...context, userPrefix: '', isClosed: false }
   }
 
-  async lock({ name, expiresInS, timeoutMs, signal }: LockTask): Promise<Lock> {
+  async lock({ name, holder, expiresInS, timeoutMs, signal }: LockTask): Promise<Lock> {
     const stop = new AbortController()
     const stopWith = (code: 'aborted' | 'closed' | 'conflict', why: string) => () =>
       stop.abort(new StoreError(code, `lock ${shownKey(name)}: ${why}`, true))
@@ -73,7 +76,7 @@ export class Locker {
     const forgetClosing = onAbort(this.#closing.signal, stopWith('closed', 'the client was closed'))
     const timer = timeoutMs === null ? null : this.#context.io.timers.after(timeoutMs, late)
     const isCancelled = () => signal?.aborted === true || this.#closing.signal.aborted
-    const acquiring = this.#acquire({ name, expiresInS, stop: stop.signal, isCancelled })
+    const acquiring = this.#acquire({ name, holder, expiresInS, stop: stop.signal, isCancelled })
     this.#waiting.add(acquiring)
     try {
       return await acquiring
@@ -121,9 +124,10 @@ export class Locker {
   }
 
   /** @returns null if the lock is held, or arrived too late and was given back. */
-  async #tryOnce({ name, expiresInS, isCancelled }: Wait): Promise<Lease | null> {
+  async #tryOnce(wait: Wait): Promise<Lease | null> {
+    const { name, expiresInS, isCancelled } = wait
     const { io, call } = this.#context
-    const holder = io.random.hex(HOLDER_BYTES)
+    const holder = wait.holder ?? io.random.hex(HOLDER_BYTES)
     const sentMs = io.clock.monotonicMs()
     // The write is never aborted: it could then create a lock that nobody holds.
     const token = await call<bigint | null>(lockRequest(name, holder, expiresInS, null))

@@ -20,7 +20,7 @@ const NAMES: Readonly<Record<string, readonly string[]>> = {
   delete: [...KEY_CALL, ...ITEM, 'expiresAtMs'],
   incr: [...KEY_CALL, 'initial'],
   decr: [...KEY_CALL, 'initial'],
-  lock: [...CALL, 'expiresInS', 'ttl'],
+  lock: [...CALL, 'expiresInS', 'ttl', 'holder'],
   watch: [...CALL, 'read', 'onStale', 'onSynced'],
   keys: [...CALL, 'read', 'prefix'],
   flushAll: [...CALL, 'read', 'delayS', 'all'],

@@ -30,7 +30,7 @@ export interface OutageObserver {
 /** Reads the key until it has a result, or the signal is aborted. */
 type Probe = (key: string, signal: AbortSignal) => Promise<unknown>
 
-export class Outage {
+export class OutageDetector {
   /** The key of the latest call, which the user may presumably read. */
   key = ''
   /** What has shown the outage; null unless the shard is down. */

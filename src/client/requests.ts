@@ -265,8 +265,9 @@ export function lockRequest(
     throw invalid('lock', key, rule, expiresInS)
   }
   const condition = token === null ? 'ME' : `C${token} E${token}`
-  const line = `ms ${keyText('lock', key)} ${holder.length} ${condition} T${expiresInS} H c\r\n`
-  const request = writeValue('lock', key, line, holder, holder.length, readToken)
+  const bytes = byteLength('lock', key, holder)
+  const line = `ms ${keyText('lock', key)} ${bytes} ${condition} T${expiresInS} H c\r\n`
+  const request = writeValue('lock', key, line, holder, bytes, readToken)
   // A renewal compares the token, so it is harmless at any time, and it must not be late.
   return { ...request, isUnordered: token !== null }
 }

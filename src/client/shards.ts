@@ -8,7 +8,7 @@ import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import type { Caller, OwnerOf } from './caller.ts'
 import { type Directory, keyOfShard, UNSHARDED } from './cluster/directory.ts'
 import { failureOfAll, mergeResults, partsOf } from './join.ts'
-import type { KeyOrder, Turn } from './key-order.ts'
+import type { KeyOrder, KeyTurn } from './key-order.ts'
 import type { LibraryRequest } from './requests.ts'
 
 /** How long `stats` waits for the shard map. */
@@ -77,7 +77,7 @@ export class ShardedCaller {
 
   /** Sends one of several requests of a call, which holds its turn until all have settled. */
   callInTurn<T>(
-    turn: Turn,
+    turn: KeyTurn,
     request: LibraryRequest,
     timeoutMs: number,
     signal: AbortSignal | undefined,
@@ -94,7 +94,7 @@ export class ShardedCaller {
     return caller.call(request, timeoutMs, signal, this.#order.enter(request), this.#leave)
   }
 
-  readonly #leave = (turn: Turn): void => this.#order.leave(turn)
+  readonly #leave = (turn: KeyTurn): void => this.#order.leave(turn)
 
   /** Servers do not forward `stats`, so it needs the current shard map. */
   async #stats(request: LibraryRequest, timeoutMs: number, signal: AbortSignal | undefined) {

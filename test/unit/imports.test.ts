@@ -46,7 +46,13 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'src/auth': ['src/options/text-file.ts', 'src/protocol', 'src/io', 'node:crypto'],
   'src/lb': ['src/options', 'src/auth', 'src/protocol', 'src/io'],
   'src/server': ['src/options', 'src/auth', 'src/protocol', 'src/io', 'node:path', 'node:zlib'],
-  'src/client': ['src/protocol', 'src/io', 'node:async_hooks', 'node:events'],
+  'src/client': [
+    'src/protocol',
+    'src/io',
+    'node:async_hooks',
+    'node:diagnostics_channel',
+    'node:events',
+  ],
   'src/proxy': [
     'src/options',
     'src/client',

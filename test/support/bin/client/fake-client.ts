@@ -130,6 +130,9 @@ export class FakeClient extends EventEmitter<ClientEvents> implements Client, In
     ])
   }
 
+  readonly strings = unsupported
+  readonly json = unsupported
+  readonly getOrSet = unsupported
   readonly watch = unsupported
   readonly lock = unsupported
   readonly keys = unsupported
