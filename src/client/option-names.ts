@@ -16,6 +16,8 @@ const TLS_CONTEXT = ['passphrase', 'pfx', 'crl', 'ciphers', 'minVersion', 'maxVe
 const NAMES: Readonly<Record<string, readonly string[]>> = {
   connect: [...CALL, 'keyPrefix', 'login', 'tls', 'io'],
   'connect: tls': ['ca', 'cert', 'key', 'servername', ...TLS_CONTEXT],
+  'session store': ['client', 'prefix', 'ttl'],
+  'Keyv store': ['client'],
   cas: [...KEY_CALL, ...ITEM],
   delete: [...KEY_CALL, ...ITEM, 'expiresAtMs'],
   incr: [...KEY_CALL, 'initial'],

@@ -53,6 +53,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'node:diagnostics_channel',
     'node:events',
   ],
+  'src/client/stores': ['src/client', 'node:crypto', 'node:events', 'express-session'],
   'src/proxy': [
     'src/options',
     'src/client',

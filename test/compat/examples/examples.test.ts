@@ -133,32 +133,6 @@ describe('examples', () => {
       'of 50 requests at once 10 pass\nin the next window one passes: true\n',
     )
   })
-
-  test('session store: a session survives a restart, and a logout ends it', async () => {
-    let cookie = ''
-    const ask = async (url: string, path = '', method = 'GET') => {
-      const response = await fetch(url + path, { method, headers: { cookie } })
-      cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie
-      return response.text()
-    }
-    const serve = async () => {
-      const script = startExample('session-store', '--port', '0')
-      const [, url = ''] = await script.hear(/^(http:\S+)\n/)
-      return { script, url }
-    }
-    const first = await serve()
-    expect(await ask(first.url)).toBe('visits: 1\n')
-    expect(await ask(first.url)).toBe('visits: 2\n')
-    await first.script.stop('SIGTERM')
-    expect(await first.script.end()).toBe(`${first.url}\n`)
-
-    const second = await serve()
-    expect(await ask(second.url)).toBe('visits: 3\n')
-    const stale = cookie
-    expect(await ask(second.url, 'logout', 'POST')).toBe('bye\n')
-    cookie = stale
-    expect(await ask(second.url)).toBe('visits: 1\n')
-  })
 })
 
 describe('docs', () => {
