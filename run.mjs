@@ -57,6 +57,7 @@ const SCRIPTS = {
     shards: program('throughput and keys per server with 1, 3 and 5 copies', 'bench/shards.ts'),
     profile: program('CPU profile of one workload', 'bench/profile.ts'),
     cache: program('eviction, memory use and cache mode', 'bench/cache.ts'),
+    library: program('the Node.js library, beside ioredis and node-redis', 'bench/library.ts'),
     watch: program('cost and latency of watches', 'bench/watch.ts'),
     runtime: program('peak memory, pages from a cold start, and idle CPU', 'bench/runtime.ts'),
   },
