@@ -80,6 +80,8 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'simulation/calls/idempotent-writes',
     'simulation/calls/discovery',
     'simulation/calls/watch',
+    'integration/client/key-prefix',
+    'integration/client/values',
   ],
   proxy: ['simulation/proxy/failover', 'simulation/proxy/identity', 'e2e/proxy'],
   protocols: ['integration/protocol/memcached/text', 'e2e/memcached-tool'],

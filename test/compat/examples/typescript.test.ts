@@ -1,23 +1,13 @@
 /** The manual's library examples compile in a strict TypeScript project that depends on the package. */
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { testDirectory } from '../../support/directories.ts'
+import { EXAMPLE_PACKAGES, writeLibraryProject } from '../../support/docs/library-project.ts'
 import { blocksOf } from '../../support/docs/pages.ts'
 import { PAGES } from '../../support/docs/transcripts.ts'
 import { ROOT } from '../../support/root.ts'
-
-const COMPILER_OPTIONS = {
-  module: 'nodenext',
-  target: 'es2023',
-  lib: ['es2023'],
-  types: ['node'],
-  strict: true,
-  exactOptionalPropertyTypes: true,
-  noUncheckedIndexedAccess: true,
-  noEmit: true,
-}
 
 /** What the manual promises without an example, and a mistake that the declarations must catch. */
 const FURTHER_USES = `
@@ -28,6 +18,16 @@ await using lock = await client.lock('lock:report')
 const item = await client.gets('greeting', { signal: lock.signal })
 // @ts-expect-error The key may be missing.
 console.log(item.casUnique)
+
+const users = client.json<{ name: string }>()
+export const name: string = (await users.getOrSet('user:1', async () => ({ name: 'Ada' }))).name
+await users.update('user:1', (user) => user && { name: user.name.trim() })
+// @ts-expect-error The value has another type.
+await users.set('user:1', 'Ada')
+await client.set('bytes', new Uint8Array(1), { expiresAt: undefined })
+export const count: bigint = await client.incr('visits', 1, { initial: 1 })
+// @ts-expect-error Without initial, the key may be missing.
+export const other: bigint = await client.incr('visits', 1, { initial: undefined })
 `
 
 test("the examples compile against the package's declarations", () => {
@@ -37,16 +37,12 @@ test("the examples compile against the package's declarations", () => {
   expect(examples.length).toBeGreaterThanOrEqual(7)
 
   const project = testDirectory()
-  mkdirSync(join(project, 'node_modules'))
+  mkdirSync(join(project, 'node_modules', '@fastify'), { recursive: true })
   symlinkSync(ROOT, join(project, 'node_modules', 'raftcached'))
-  symlinkSync(join(ROOT, 'node_modules', '@types'), join(project, 'node_modules', '@types'))
-  writeFileSync(
-    join(project, 'tsconfig.json'),
-    JSON.stringify({ compilerOptions: COMPILER_OPTIONS }),
-  )
-  for (const [index, code] of [...examples, FURTHER_USES].entries()) {
-    writeFileSync(join(project, `example-${index + 1}.mts`), code)
+  for (const name of ['@types', ...EXAMPLE_PACKAGES]) {
+    symlinkSync(join(ROOT, 'node_modules', name), join(project, 'node_modules', name))
   }
+  writeLibraryProject(project, [...examples, FURTHER_USES])
 
   const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
   const { stdout, status } = spawnSync(process.execPath, [compiler], {

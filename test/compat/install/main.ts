@@ -3,6 +3,7 @@
  * without this lock file: from a tarball, and from the git URL of the last commit.
  *
  * It starts a cluster there, sets and reads a value, kills the leader, and reads the value again.
+ * Before the kill, it compiles and runs every example of the library's page.
  * It uses the Node.js and npm in PATH.
  */
 import { execFile, spawn } from 'node:child_process'
@@ -10,6 +11,8 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { fetchStatus } from '../../../src/admin/fetch-status.ts'
+import { EXAMPLE_PACKAGES, writeLibraryProject } from '../../support/docs/library-project.ts'
+import { blocksOf, printedBy, readPage, withPorts } from '../../support/docs/pages.ts'
 import { eventually } from '../../support/eventually.ts'
 import { freePorts } from '../../support/ports.ts'
 import { io, kill, makeDirectory } from '../../support/processes.ts'
@@ -74,17 +77,42 @@ async function use(folder: string, port: number): Promise<string> {
       const { status } = await fetch(`http://127.0.0.1:${httpPort}${path}`, { method: 'HEAD' })
       if (status !== 200) throw new Error(`${path} of the web page is answered with ${status}`)
     }
+    const exampleCount = await runExamples(folder, balancer.port)
     await client('set', 'greeting', 'hello')
     await expectHello()
     const pid = Number(/\bpid (\d+)/.exec(await client('stats'))?.[1])
     process.kill(pid, 'SIGKILL')
     await expectHello()
-    return `the page, set, read, kill -9 of the leader (${pid}), read again`
+    return `the page, ${exampleCount} examples of the library, set, read, kill -9 of the leader (${pid}), read again`
   } catch (error) {
     throw new Error(`${(error as Error).message}\nCluster output:\n${log}`)
   } finally {
     await kill(cluster, 'SIGTERM')
   }
+}
+
+/** @returns the number of examples. */
+async function runExamples(project: string, balancer: number): Promise<number> {
+  const { devDependencies } = JSON.parse(readPage('package.json'))
+  const types = ['node', 'express', 'express-session'].map((name) => `@types/${name}`)
+  const names = ['typescript', ...types, ...EXAMPLE_PACKAGES]
+  const specs = names.map((name) => `${name}@${devDependencies[name]}`)
+  await run('npm', ['install', '--no-audit', '--no-fund', '--ignore-scripts', ...specs], {
+    cwd: project,
+  })
+  const programs = blocksOf('js', 'docs/reference/library.md').map((code) =>
+    withPorts(code, { balancer, clients: [], http: [] }),
+  )
+  const files = writeLibraryProject(project, programs)
+  await run(join(project, 'node_modules', '.bin', 'tsc'), [], { cwd: project }).catch((error) => {
+    throw new Error(`the examples do not compile: ${error.stdout}`)
+  })
+  for (const [at, file] of files.entries()) {
+    const output = await textOf(process.execPath, [file], project)
+    const expected = printedBy(programs[at] ?? '').trim()
+    if (output !== expected) throw new Error(`${file} printed ${output}, not ${expected}`)
+  }
+  return files.length
 }
 
 /** TypeScript 5 resolves packages for `module: commonjs` without reading their `exports`. */
