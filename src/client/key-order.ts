@@ -10,12 +10,15 @@
  * A call waits only for earlier calls, so lines cannot deadlock. The exception is a call that the
  * callback of an `update` makes: the update waits for it, so it must not wait for an update.
  */
+import { hashOf } from '../protocol/key-hash.ts'
 import type { LibraryRequest } from './requests.ts'
 
 export type KeyAccess = 'read' | 'write' | 'exclusive'
 
 /** The common line. No key is empty. */
 const ALL_KEYS = ''
+
+const BUCKETS = 4_096
 
 interface Group {
   readonly key: string
@@ -26,7 +29,11 @@ interface Group {
   /** Its newest turn that has a single key. */
   last: KeyTurn | null
   next: Group | null
+  /** The last group of another line in the same bucket of `Lines`. */
+  sibling: Group | null
 }
+
+const NO_GROUPS: readonly Group[] = []
 
 export interface TurnHolder {
   /** Called when a turn that it may be waiting for has ended. */
@@ -42,7 +49,7 @@ export class KeyTurn {
   next: KeyTurn | null = null
   /** How many of its groups do not run yet. */
   blockedCount = 0
-  readonly groups: Group[] = []
+  groups: readonly Group[] = NO_GROUPS
 }
 
 export interface Updates {
@@ -53,8 +60,7 @@ export interface Updates {
 
 export class KeyOrder {
   readonly #updates: Updates
-  /** The last group of each line. */
-  readonly #lines = new Map<string, Group>()
+  readonly #lines = new Lines()
   /** The turns to notify. A loop does that, because each notification may end another turn. */
   readonly #due: KeyTurn[] = []
   #isNotifying = false
@@ -73,8 +79,8 @@ export class KeyOrder {
   enterKey(key: string, access: KeyAccess): KeyTurn {
     const turn = new KeyTurn()
     if (this.#updates.isInCallback && this.#waitsForUpdate(key)) return turn
-    this.#join(turn, ALL_KEYS, 'read')
     const group = this.#join(turn, key, access)
+    turn.groups = [this.#join(turn, ALL_KEYS, 'read'), group]
     turn.previous = group.last
     if (group.last) group.last.next = turn
     group.last = turn
@@ -83,15 +89,14 @@ export class KeyOrder {
 
   enterAll(): KeyTurn {
     const turn = new KeyTurn()
-    if (!this.#updates.isInCallback) this.#join(turn, ALL_KEYS, 'exclusive')
+    if (!this.#updates.isInCallback) turn.groups = [this.#join(turn, ALL_KEYS, 'exclusive')]
     return turn
   }
 
   #enterMany(keys: readonly string[]): KeyTurn {
     const turn = new KeyTurn()
     if (this.#updates.isInCallback && keys.some((key) => this.#waitsForUpdate(key))) return turn
-    this.#join(turn, ALL_KEYS, 'read')
-    for (const key of keys) this.#join(turn, key, 'read')
+    turn.groups = [ALL_KEYS, ...keys].map((key) => this.#join(turn, key, 'read'))
     return turn
   }
 
@@ -104,12 +109,19 @@ export class KeyOrder {
     const last = this.#lines.get(key)
     let group = last
     if (group?.access !== access || access === 'exclusive') {
-      group = { key, access, size: 0, blocked: last ? [] : null, last: null, next: null }
+      group = {
+        key,
+        access,
+        size: 0,
+        blocked: last ? [] : null,
+        last: null,
+        next: null,
+        sibling: null,
+      }
       if (last) last.next = group
       this.#lines.set(key, group)
     }
     group.size++
-    turn.groups.push(group)
     if (group.blocked) {
       group.blocked.push(turn)
       turn.blockedCount++
@@ -135,7 +147,7 @@ export class KeyOrder {
   #runAfter(ended: Group): void {
     let group = ended.next
     while (group?.size === 0) group = group.next
-    if (!group) return void this.#lines.delete(ended.key)
+    if (!group) return void this.#lines.set(ended.key, null)
     for (const turn of group.blocked ?? []) if (--turn.blockedCount === 0) this.#due.push(turn)
     group.blocked = null
   }
@@ -146,5 +158,30 @@ export class KeyOrder {
     for (const turn of this.#due) turn.holder?.onTurn()
     this.#due.length = 0
     this.#isNotifying = false
+  }
+}
+
+/** The last group of each line. A Map would rehash continually, because most lines last for one call. */
+class Lines {
+  readonly #buckets = new Array<Group | null>(BUCKETS).fill(null)
+
+  get(key: string): Group | null {
+    let group = this.#buckets[hashOf(key) % BUCKETS] ?? null
+    while (group && group.key !== key) group = group.sibling
+    return group
+  }
+
+  set(key: string, last: Group | null): void {
+    const at = hashOf(key) % BUCKETS
+    let first = last
+    for (let group = this.#buckets[at] ?? null; group;) {
+      const { sibling } = group
+      if (group.key !== key) {
+        group.sibling = first
+        first = group
+      }
+      group = sibling
+    }
+    this.#buckets[at] = first
   }
 }
