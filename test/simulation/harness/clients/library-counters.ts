@@ -68,7 +68,7 @@ export class Program {
       if (!client) continue
       await Promise.all(this.#counters.map((counter) => this.#countWith(client as Client, counter)))
       const key = `program-order${this.#burstCount++}`
-      this.disorder ??= await checkOrderedCalls(this.#world, client, key, () => this.#pause(5))
+      this.disorder ??= await checkOrderedCalls(this.#world, client, key, (ms) => this.#pause(ms))
     }
   }
 

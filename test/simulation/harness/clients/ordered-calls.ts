@@ -12,26 +12,27 @@ type Outcome = 'applied' | 'refused' | 'open' | { readonly seen: readonly number
 
 /**
  * @param key No other call may use it. The item may vanish, as by a flush.
- * @param pause Waits briefly, so that calls also meet predecessors that have been sent.
+ * @param pause Waits for a random time up to this limit.
  * @returns a description of the first violation, or null.
  */
 export async function checkOrderedCalls(
   world: World,
   client: Client,
   key: string,
-  pause: () => Promise<void>,
+  pause: (msMax: number) => Promise<void>,
 ): Promise<string | null> {
   const isCreated = await client.set(key, '').then(
     () => true,
     () => false,
   )
   if (!isCreated) return null
+  await pause(1_000) // a fault may begin meanwhile
   const readRatio = world.pick([0, 0.3, 0.6])
   const calls: Promise<Outcome>[] = []
   for (let left = world.integer(2, CALLS_MAX); left > 0; left--) {
     const isRead = world.chance(readRatio)
     calls.push(isRead ? read(world, client, key) : write(world, client, key, calls.length))
-    if (world.chance(0.2)) await pause()
+    if (world.chance(0.2)) await pause(5)
   }
   calls.push(read(world, client, key))
   const outcomes = await Promise.all(calls)

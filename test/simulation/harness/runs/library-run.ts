@@ -331,7 +331,7 @@ class Lane {
   async #burst(): Promise<void> {
     const { world } = this.#libraryRun.cluster
     const key = `${this.#name}-order${this.#valueCount++}`
-    const pause = () => this.#program.sleep(world.between(0, 5))
+    const pause = (msMax: number) => this.#program.sleep(world.between(0, msMax))
     const disorder = await checkOrderedCalls(world, this.#client, key, pause)
     if (disorder) this.#libraryRun.say(disorder)
   }
