@@ -32,12 +32,6 @@ export const CLIENT_BUGS: Bugs = {
     trips: "a client's calls on a key keep their order",
     edit: ['client/key-order.ts', 'blocked: last ? [] : null', 'blocked: null'],
   },
-  'library-retry-overtakes': {
-    what: 'the library repeats the pipelined writes of a key independently of each other',
-    plan: ['cheap', 'library'],
-    trips: "a client's calls on a key keep their order",
-    edit: ['client/key-order.ts', 'turn.previous = group.last', 'return turn'],
-  },
   'proxy-unfair': {
     what: "the proxy keeps the charge of a client's large request, which in the end blocks others",
     plan: ['proxy'],
