@@ -91,3 +91,23 @@ test.each(seeds)('random library calls outlast the addition of users: seed %d', 
   expect(callCount).toBeGreaterThan(100)
   expect(wrong).toEqual([])
 })
+
+/** Many lanes, so that some bursts of calls on one key are retried at every failover. */
+test.each(chosenSeeds(1))('calls on one key keep their order: seed %d', async (seed) => {
+  const libraryRun = new LibraryRun({
+    seed: seed + 4,
+    lanes: 60,
+    programs: 1,
+    ms: 12_000,
+    timeoutsMs: [30_000],
+    faults: ['kill leader', 'client streams break', 'power loss', 'kill all'],
+    faultEveryMs: [300, 1_500],
+    idleChance: 0,
+    abortChance: 0,
+    largeChance: 0,
+  })
+  await libraryRun.run()
+  const { callCount, wrong } = libraryRun
+  expect(callCount).toBeGreaterThan(100)
+  expect(wrong).toEqual([])
+})
