@@ -28,6 +28,8 @@ interface Group {
   blocked: KeyTurn[] | null
   /** Its newest turn that has a single key. */
   last: KeyTurn | null
+  /** Its neighbours in its line. */
+  previous: Group | null
   next: Group | null
   /** The last group of another line in the same bucket of `Lines`. */
   sibling: Group | null
@@ -115,6 +117,7 @@ export class KeyOrder {
         size: 0,
         blocked: last ? [] : null,
         last: null,
+        previous: last,
         next: null,
         sibling: null,
       }
@@ -139,17 +142,35 @@ export class KeyOrder {
     }
     for (const group of turn.groups) {
       if (group.last === turn) group.last = previous
-      if (--group.size === 0 && !group.blocked) this.#runAfter(group)
+      if (--group.size === 0) this.#remove(group)
     }
     this.#notify()
   }
 
-  #runAfter(ended: Group): void {
-    let group = ended.next
-    while (group?.size === 0) group = group.next
-    if (!group) return void this.#lines.set(ended.key, null)
+  #remove({ key, previous, next }: Group): void {
+    if (previous) previous.next = next
+    if (!next) return this.#lines.set(key, previous)
+    next.previous = previous
+    if (!previous) this.#unblock(next)
+    else if (key === ALL_KEYS && previous.access === 'read' && next.access === 'read') {
+      this.#merge(next, previous)
+    }
+  }
+
+  #unblock(group: Group): void {
     for (const turn of group.blocked ?? []) if (--turn.blockedCount === 0) this.#due.push(turn)
     group.blocked = null
+  }
+
+  /** The flush between two groups has given up, so the later no longer waits for the earlier. */
+  #merge(later: Group, earlier: Group): void {
+    for (const turn of later.blocked ?? []) {
+      turn.groups = turn.groups.map((group) => (group === later ? earlier : group))
+      earlier.blocked?.push(turn)
+    }
+    earlier.size += later.size
+    if (!earlier.blocked) this.#unblock(later)
+    this.#remove(later)
   }
 
   #notify(): void {

@@ -136,3 +136,22 @@ test('later calls wait for an update, but the calls of its callback do not', asy
   expect(await sent()).toEqual(['get k'])
   await reply('END')
 })
+
+test('after a flush has given up, calls no longer wait for the calls on other keys', async () => {
+  const { cluster, client, reply, sent } = await play()
+  const gate = Promise.withResolvers<undefined>()
+  void client.update('k', () => gate.promise)
+  const flush = watch(client.flushAll({ timeoutMs: 10 }))
+  void client.get('a')
+  await sent()
+  await reply('END')
+  await cluster.advance(10)
+  expect(flush.error).toMatchObject({ code: 'timeout', definite: true })
+  void [client.get('b'), client.flushAll()]
+  expect(await sent()).toEqual(['get a', 'get b'])
+  await reply('END', 'END')
+  expect(await sent()).toEqual([])
+  gate.resolve(undefined)
+  expect(await sent()).toEqual(['once 7 2 1 flush_all'])
+  await reply('OK')
+})
