@@ -51,6 +51,8 @@ export class KeyTurn {
   next: KeyTurn | null = null
   /** How many of its groups do not run yet. */
   blockedCount = 0
+  /** Whether it reads several keys, and has had to wait for an update. */
+  isHeld = false
   groups: readonly Group[] = NO_GROUPS
 }
 
@@ -63,6 +65,8 @@ export interface Updates {
 export class KeyOrder {
   readonly #updates: Updates
   readonly #lines = new Lines()
+  /** By key, the number of multi-key reads in its line that wait for an update. */
+  readonly #heldCounts = new Map<string, number>()
   /** The turns to notify. A loop does that, because each notification may end another turn. */
   readonly #due: KeyTurn[] = []
   #isNotifying = false
@@ -97,14 +101,26 @@ export class KeyOrder {
 
   #enterMany(keys: readonly string[]): KeyTurn {
     const turn = new KeyTurn()
-    if (this.#updates.isInCallback && keys.some((key) => this.#waitsForUpdate(key))) return turn
+    const waitsForUpdate = keys.some((key) => this.#waitsForUpdate(key))
+    if (waitsForUpdate && this.#updates.isInCallback) return turn
     turn.groups = [ALL_KEYS, ...keys].map((key) => this.#join(turn, key, 'read'))
+    if (waitsForUpdate) this.#setHeld(turn, true)
     return turn
   }
 
-  /** Whether a new call would wait for an update, directly or behind a flush. */
+  /** Whether a new call would wait for an update, directly or behind a flush or a multi-key read. */
   #waitsForUpdate(key: string): boolean {
-    return this.#updates.has(key) || Boolean(this.#lines.get(ALL_KEYS)?.blocked)
+    if (this.#updates.has(key) || this.#heldCounts.has(key)) return true
+    return Boolean(this.#lines.get(ALL_KEYS)?.blocked)
+  }
+
+  #setHeld(turn: KeyTurn, isHeld: boolean): void {
+    turn.isHeld = isHeld
+    for (const { key } of turn.groups) {
+      const count = (this.#heldCounts.get(key) ?? 0) + (isHeld ? 1 : -1)
+      if (count === 0) this.#heldCounts.delete(key)
+      else this.#heldCounts.set(key, count)
+    }
   }
 
   #join(turn: KeyTurn, key: string, access: KeyAccess): Group {
@@ -135,6 +151,7 @@ export class KeyOrder {
   leave(turn: KeyTurn): void {
     const { previous, next } = turn
     turn.holder = turn.previous = turn.next = null
+    if (turn.isHeld) this.#setHeld(turn, false)
     if (previous) previous.next = next
     if (next) {
       next.previous = previous

@@ -137,6 +137,28 @@ test('later calls wait for an update, but the calls of its callback do not', asy
   await reply('END')
 })
 
+test('the calls of a callback do not wait for a read of several keys that waits for it', async () => {
+  const { client, reply, sent } = await play()
+  void client.update('k', async () => void (await client.delete('n')))
+  void [client.get(['k', 'm']), client.delete('m'), client.get(['m', 'n'])]
+  await sent()
+  await reply('END')
+  expect(await sent()).toEqual(['once 7 2 1 delete n'])
+  await reply('DELETED')
+  expect(await sent()).toEqual(['get k m'])
+  for (const line of ['END', 'DELETED', 'END']) await reply(line)
+
+  await sent()
+  void client.update('k', async () => {
+    await Promise.all([client.delete('n'), client.get('n')])
+    return undefined
+  })
+  await sent()
+  await reply('END')
+  expect(await sent()).toEqual(['once 7 4 3 delete n'])
+  for (const line of ['DELETED', 'END']) await reply(line)
+})
+
 test('after a flush has given up, calls no longer wait for the calls on other keys', async () => {
   const { cluster, client, reply, sent } = await play()
   const gate = Promise.withResolvers<undefined>()
