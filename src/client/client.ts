@@ -648,7 +648,8 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
       if (this.#closing) throw closedError(verb)
       const timeoutMs = checkedTimeout(verb, options?.timeoutMs, this.#timeoutMs)
       const request = createRequest()
-      if (!request.isRead) this.#filler.onWrite(request.key)
+      const isTouch = verb === 'touch' || verb === 'getAndTouch'
+      if (!request.isRead && !isTouch) this.#filler.onWrite(request.key)
       const key = request.key.slice(this.#prefix.text.length)
       return traced(verb, key, () => this.#shards.call<T>(request, timeoutMs, options?.signal))
     } catch (error) {

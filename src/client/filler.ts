@@ -47,7 +47,7 @@ export class Filler {
     this.#timers = timers
   }
 
-  /** Call it when the program makes a write. @param key Empty for a flush. */
+  /** Call it when the program writes or deletes a value. @param key Empty for a flush. */
   onWrite(key: string): void {
     if (this.#fills.size === 0) return
     for (const each of key === '' ? this.#fills.keys() : [key]) {

@@ -114,6 +114,14 @@ describe('getOrSet', () => {
     expect(await client.get('outdated')).toBeNull()
   })
 
+  test('a touch of the missing key does not discard the computed value', async () => {
+    await client.getOrSet('touched', async () => {
+      await Promise.all([client.touch('touched', 60), client.getAndTouch('touched', 60)])
+      return 'computed'
+    })
+    expect(await client.strings().get('touched')).toBe('computed')
+  })
+
   test('a caller that gives up does not end the computation for the others', async () => {
     const gate = Promise.withResolvers<string>()
     const impatient = client.getOrSet('slow', () => gate.promise, { timeoutMs: 200 })
