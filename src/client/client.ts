@@ -45,6 +45,7 @@ import { KeyOrder } from './key-order.ts'
 import { KeyPrefix } from './key-prefix.ts'
 import { IS_LISTED, listKeys } from './list-keys.ts'
 import { Locker } from './lock.ts'
+import type { LockContext } from './lock-queue.ts'
 import { withLogin } from './login.ts'
 import { checkOnlyField, checkOptions } from './option-names.ts'
 import {
@@ -146,6 +147,8 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
   readonly #order: KeyOrder
   readonly #filler: Filler
   readonly #locker: Locker
+  /** Takes the locks of `getOrSet`. `close` leaves them to the computations, which it waits for. */
+  readonly #fillLocker: Locker
   readonly #updater: Updater
   readonly #watcher: Watcher
   readonly #prefix: KeyPrefix
@@ -188,11 +191,13 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
     this.#watcher = new Watcher(serversIo, directory)
     this.#timeoutMs = timeoutMs
     this.#wallMs = () => io.clock.wallMs()
-    this.#locker = new Locker({
+    const lockContext: LockContext = {
       io,
       watcher: this.#watcher,
       call: (request) => this.#shards.call(request, timeoutMs, undefined),
-    })
+    }
+    this.#locker = new Locker(lockContext)
+    this.#fillLocker = new Locker(lockContext)
   }
 
   strings(): Values<string> {
@@ -546,7 +551,8 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
       get: () => call(read),
       lock: async (name) => {
         if (this.#closing) throw closedError('getOrSet')
-        return this.#locker.lock({ name, expiresInS: LEASE_S, timeoutMs: null, signal: undefined })
+        const task = { name, expiresInS: LEASE_S, timeoutMs: null, signal: undefined }
+        return this.#fillLocker.lock(task)
       },
       compute,
       prepareAdd: (value) => {
@@ -618,6 +624,7 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
 
   async #close(): Promise<void> {
     const releasing = this.#locker.close()
+    this.#fillLocker.stopWaiting()
     this.#watcher.close()
     await releasing
     await Promise.allSettled(this.#compoundCalls)

@@ -88,9 +88,14 @@ export class Locker {
     }
   }
 
-  /** Fails the calls that wait for a lock, and releases the locks that are held. */
-  async close(): Promise<void> {
+  /** Fails the calls that wait for a lock. */
+  stopWaiting(): void {
     this.#closing.abort()
+  }
+
+  /** Also releases the locks that are held. */
+  async close(): Promise<void> {
+    this.stopWaiting()
     await Promise.allSettled(this.#waiting)
     await Promise.allSettled([...this.#held].map((lease) => lease.release()))
     this.#context.isClosed = true

@@ -122,6 +122,18 @@ describe('getOrSet', () => {
     expect(await client.strings().get('touched')).toBe('computed')
   })
 
+  test('a client that is closing keeps the lock until its computation has ended', async () => {
+    const leaving = await connect({ servers: [server.address] }, { keyPrefix: 'app:' })
+    let waiting: Promise<string> | undefined
+    await leaving.getOrSet('closing', () => {
+      void leaving.close()
+      waiting = other.strings().getOrSet('closing', () => 'second')
+      return delay(300, 'first')
+    })
+    await leaving.close()
+    expect(await waiting).toBe('first')
+  })
+
   test('a caller that gives up does not end the computation for the others', async () => {
     const gate = Promise.withResolvers<string>()
     const impatient = client.getOrSet('slow', () => gate.promise, { timeoutMs: 200 })
