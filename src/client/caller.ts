@@ -119,7 +119,7 @@ export class Caller implements RouteOwner, CallOwner {
   ): Promise<T> {
     return new Promise<unknown>((resolve, reject) => {
       const nowMs = this.#io.clock.monotonicMs()
-      this.#outage.key = request.keys?.[0] || request.key || this.#outage.key
+      if (timeoutMs !== UNLIMITED) this.#outage.onCall(request.keys?.[0] || request.key)
       const refusal = needsLeader(request) ? this.#outage.refusal(timeoutMs, !request.isRead) : null
       const outcome = { resolve, reject, onSettled }
       const call = new Call(this, request, turn, refusal ? REFUSAL_MS : timeoutMs, nowMs, outcome)

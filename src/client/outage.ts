@@ -18,6 +18,8 @@ const SLACK_MS = 100
 const TICK_MS_MAX = 500
 /** The probe then moves on to the latest key, in case only its own key is unavailable. */
 const PROBE_MS = 5_000
+/** Without calls or a listener, probing ends after this time, because it keeps the process alive. */
+const UNUSED_MS_MAX = 30_000
 const SYMPTOMS: readonly ErrorCode[] = ['unreachable', 'notStored', 'notRead', 'timeout', 'unknown']
 
 export interface OutageObserver {
@@ -31,13 +33,15 @@ export interface OutageObserver {
 type Probe = (key: string, signal: AbortSignal) => Promise<unknown>
 
 export class OutageDetector {
-  /** The key of the latest call, which the user may presumably read. */
-  key = ''
   /** What has shown the outage; null unless the shard is down. */
   cause: Failure | null = null
   readonly #probe: Probe
   readonly #observer: OutageObserver
+  /** The key of the latest call, which the user may presumably read. */
+  #key = ''
   #silentMs = 0
+  /** For how long calls, or the probe, have been pending since the latest call began. */
+  #unusedMs = 0
   #tickMs = 0
   #hasResult = false
   #probing: {
@@ -52,10 +56,17 @@ export class OutageDetector {
     this.#observer = observer
   }
 
+  /** Call it for the program's calls, but not for the probe. @param key Empty if it has none. */
+  onCall(key: string): void {
+    this.#key = key || this.#key
+    this.#unusedMs = 0
+  }
+
   /** Call it when a call begins, and regularly while any is pending. */
   tick(nowMs: number, wasIdle: boolean): void {
-    if (this.#hasResult) this.#silentMs = 0
-    else if (!wasIdle) this.#silentMs += Math.min(nowMs - this.#tickMs, TICK_MS_MAX)
+    const passedMs = wasIdle ? 0 : Math.min(nowMs - this.#tickMs, TICK_MS_MAX)
+    this.#silentMs = this.#hasResult ? 0 : this.#silentMs + passedMs
+    this.#unusedMs += passedMs
     this.#hasResult = false
     this.#tickMs = nowMs
   }
@@ -63,6 +74,8 @@ export class OutageDetector {
   /** Call it regularly while any call is pending. */
   checkProbe(): void {
     if (!this.#probing) return
+    // The next call is then sent as usual, and finds out whether the outage has ended.
+    if (this.#unusedMs >= UNUSED_MS_MAX && !this.#observer.isListening) return this.onResult(true)
     const { sinceMs, failure } = this.#probing
     if (this.#silentMs >= sinceMs + SILENT_MS_MIN) this.#becomeDown(failure)
     if (this.#silentMs >= sinceMs + PROBE_MS) this.#startProbe(failure)
@@ -120,7 +133,7 @@ export class OutageDetector {
     this.#probing = { stop, sinceMs: this.#hasResult ? 0 : this.#silentMs, failure }
     before?.stop.abort()
     // It fails only if a server refuses it for good, as for a wrong login. That is no outage.
-    this.#probe(this.key, stop.signal).catch(() => stop.signal.aborted || this.onResult(true))
+    this.#probe(this.#key, stop.signal).catch(() => stop.signal.aborted || this.onResult(true))
   }
 
   #stopProbe(): void {

@@ -122,3 +122,17 @@ test('an idle client reports an outage and its end, but not a connection that it
   await cluster.advance(1_000)
   expect(events).toEqual(['unreachable', 'back'])
 })
+
+test('a client that is no longer used stops probing, so that its process can exit', async () => {
+  const { cluster, client, breakages } = await play()
+  breakages.dies()
+  watch(client.get('k'))
+  for (let count = 0; count < 3; count++) {
+    await cluster.advance(25_000)
+    const refused = watch(client.get('k'))
+    await cluster.advance(1)
+    expect(refused.error).toMatchObject({ code: 'unreachable' })
+  }
+  await cluster.advance(40_000)
+  expect(cluster.openCount + cluster.timerCount).toBe(0)
+})
