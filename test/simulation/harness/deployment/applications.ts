@@ -81,7 +81,9 @@ export class Applications {
   /** Like Dalli, the client sends its request only once the server answers. A held port lets it wait for that. */
   revokeAt(machine: Machine): void {
     const { world } = this.#site
-    const { host, id, bootCount } = machine
+    const { host, bootCount } = machine
+    // A server that has yet to join leaves no evidence, even if it has saved its ID.
+    const id = machine.group === null ? null : machine.id
     const key = host.isSilent ? undefined : this.#cached.pop()
     if (key === undefined) return
     const revocation = { key, machine, id, bootCount, epoch: host.epoch }
