@@ -196,8 +196,8 @@ class ShardsClient extends EventEmitter<ClientEvents> implements Client, Inspect
       watcher: this.#watcher,
       call: (request) => this.#shards.call(request, timeoutMs, undefined),
     }
-    this.#locker = new Locker(lockContext)
-    this.#fillLocker = new Locker(lockContext)
+    this.#locker = new Locker(lockContext, this.#prefix.text)
+    this.#fillLocker = new Locker(lockContext, this.#prefix.text)
   }
 
   strings(): Values<string> {

@@ -17,6 +17,8 @@ import { bufferOf, isLibraryKey, shownKey } from './requests.ts'
 /** A suffix keeps the lock within the prefix to which a user may be restricted. */
 export const FILL_LOCK_SUFFIX = ':raftcached-fill'
 const SHORTENED_KEY_BYTES = 220
+/** A computation that hangs would block its key in all processes. A longer `timeoutMs` extends this. */
+const COMPUTE_MS_MAX = 60_000
 
 export interface FillCalls {
   /** The caller's own read. The other calls serve all callers, so they ignore its limits. */
@@ -66,7 +68,10 @@ export class Filler {
     return this.#use(key, fill, async () => {
       const found = await calls.getFirst()
       if (found) return found
-      fill.result ??= calls.track(this.#use(key, fill, () => fillOnce(key, fill, calls)))
+      const timeoutMs = Math.max(limits.timeoutMs ?? 0, COMPUTE_MS_MAX)
+      const compute = () => this.#await(key, Promise.try(calls.compute), { timeoutMs })
+      const bounded = { ...calls, compute }
+      fill.result ??= calls.track(this.#use(key, fill, () => fillOnce(key, fill, bounded)))
       return this.#await(key, fill.result, limits)
     })
   }
@@ -81,16 +86,15 @@ export class Filler {
   }
 
   /** A caller that gives up does not end the fill. */
-  #await(
-    key: string,
-    result: Promise<Buffer>,
-    { timeoutMs, signal }: CallOptions,
-  ): Promise<Buffer> {
-    const { promise, resolve, reject } = Promise.withResolvers<Buffer>()
+  #await<T>(key: string, result: Promise<T>, { timeoutMs, signal }: CallOptions): Promise<T> {
+    const { promise, resolve, reject } = Promise.withResolvers<T>()
     const giveUp = (code: 'timeout' | 'aborted', why: string) => () =>
-      reject(new StoreError(code, `getOrSet ${shownKey(key)}: ${why}: it may still be stored`))
+      reject(new StoreError(code, `getOrSet ${shownKey(key)}: ${why}`))
     const late = giveUp('timeout', `the value was not computed within ${timeoutMs} ms`)
-    const abort = giveUp('aborted', 'aborted while the value was being computed')
+    const abort = giveUp(
+      'aborted',
+      'aborted while the value was being computed, which may still be stored',
+    )
     const timer = timeoutMs === undefined ? null : this.#timers.after(timeoutMs, late)
     const forget = signal?.aborted ? abort() : signal && onAbort(signal, abort)
     result.then(resolve, reject)

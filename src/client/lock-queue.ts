@@ -25,7 +25,7 @@ import { targetOf } from './watch/iterators.ts'
 import type { Watch } from './watch/watch.ts'
 import type { Watcher } from './watch/watcher.ts'
 
-const KEY_PREFIX = 'raftcached:queue:'
+export const QUEUE_PREFIX = 'raftcached:queue:'
 /** A longer prefix of a user leaves no room for the rest of a key. */
 const USER_PREFIX_BYTES_MAX = 200
 const USER_PREFIX = new RegExp(`${ONLY_OWN_KEYS} ([^ ]+), says server `)
@@ -44,7 +44,7 @@ export interface LockContext {
 }
 
 export interface QueueContext extends LockContext {
-  /** The prefix that the user's keys must have; empty if there is none, or it is not known yet. */
+  /** The prefix that the user's keys must have; the client's own prefix until another is known. */
   userPrefix: string
 }
 
@@ -115,7 +115,7 @@ export class QueueTicket {
   /** A hash fits whatever the name's length. Locks whose hashes collide merely share a queue. */
   #keyOf(item: 'tickets' | 'turn'): string {
     const hash = hashOf(keyText('lock', this.#name)).toString(16)
-    return `${this.#context.userPrefix}${KEY_PREFIX}${hash}:${item}`
+    return `${this.#context.userPrefix}${QUEUE_PREFIX}${hash}:${item}`
   }
 
   #isWaiting(): boolean {

@@ -61,8 +61,8 @@ export class Locker {
   /** Of this client's waiters for a lock, only the first has a place in the lock's queue. */
   readonly #lines = new WaitingLines()
 
-  constructor(context: LockContext) {
-    this.#context = { ...context, userPrefix: '', isClosed: false }
+  constructor(context: LockContext, keyPrefix: string) {
+    this.#context = { ...context, userPrefix: keyPrefix, isClosed: false }
   }
 
   async lock({ name, holder, expiresInS, timeoutMs, signal }: LockTask): Promise<Lock> {

@@ -48,8 +48,9 @@ export function checkOptions(
   }
   const known = NAMES[verb] ?? KEY_CALL
   for (const name of Object.keys(options as object)) {
-    if (!known.includes(name))
-      throw invalid(verb, `there is no option ${name}: use ${known.join(', ')}`)
+    if (known.includes(name)) continue
+    const documented = known.filter((each) => each !== 'io')
+    throw invalid(verb, `there is no option ${name}: use ${documented.join(', ')}`)
   }
 }
 
