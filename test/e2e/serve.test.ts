@@ -258,7 +258,7 @@ test('its directory grows into a replicated cluster, and then cannot be served a
   expect(await isOnlyStandalone(io, local(served.port), local(first.cport))).toBe(false)
   for (const server of others) cluster.startServer(server)
   await cluster.ready()
-  expect(await client?.set('after', 'replicated')).toBe('STORED')
+  expect(await client?.set('session:after', 'replicated')).toBe('STORED')
 
   await cluster.killServer(first)
   await expect(served.start()).rejects.toThrow(
@@ -269,7 +269,7 @@ test('its directory grows into a replicated cluster, and then cannot be served a
     'the first item, elsewhere',
     async () => (await get('session:before', cport)) === 'alone',
   )
-  expect(await get('after', cport)).toBe('replicated')
+  expect(await get('session:after', cport)).toBe('replicated')
   const { stdout } = await runCli('store', ['config', '--server', `127.0.0.1:${cport}`])
   expect(stdout).toContain('keep: session:')
 })
