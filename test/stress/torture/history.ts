@@ -33,11 +33,14 @@ export interface HistoryCheck {
   readonly longest: number
 }
 
+const READS = ['get', 'gets', 'gat', 'gats', 'mg']
 const ACKNOWLEDGED = /^(STORED|DELETED|HD)$/
 
 export class History {
   startMs = performance.now()
   readonly entries: Recorded[] = []
+  /** Those that were refused, or whose outcome is unknown. */
+  readonly failedWrites: Recorded[] = []
   /** Kind of operation -> outcome -> how many. */
   readonly outcomes = new Map<string, Map<string, number>>()
   /** Replies that are invalid, or do not match their request. */
@@ -73,6 +76,7 @@ export class History {
     const { kind } = first.operation
     const outcome = reply ? settle(entries, reply, reply.atMs) : 'unknown'
     for (const entry of entries) entry.line = reply?.line ?? why
+    if (!first.reply && !READS.includes(kind)) this.failedWrites.push(first)
     // A rejected request never takes effect, so omit it from the history.
     if (outcome === 'refused') this.entries.splice(this.entries.lastIndexOf(first), entries.length)
     if (outcome === 'surprise' && reply) {

@@ -8,6 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { byKey } from '../../simulation/harness/linearizability/search.ts'
 import { type ProcessCluster, TestCluster } from '../../support/cluster.ts'
 import { TestTokenCluster } from '../../support/token-cluster.ts'
+import { awaitCachedReads, recordRemovals } from './cache-mode.ts'
 import { Clients, readAll } from './clients.ts'
 import {
   createDeployment,
@@ -108,6 +109,7 @@ class Scenario {
       history.countGap(performance.now())
       await clients.stop()
       await delay(this.#settleMs)
+      if (this.#options.isCacheMode) await Promise.all(cluster.servers.map(awaitCachedReads))
       problems.push(...(await this.#finalReads()))
     } catch (error) {
       problems.push(
@@ -169,6 +171,7 @@ class Scenario {
   #checkHistory(): string[] {
     const startMs = performance.now()
     const history = this.#history
+    if (this.#options.isCacheMode) recordRemovals(history, this.#cluster.log)
     const { keyCount, violations, undecidedKeys, longest } = history.check()
     const tookMs = Math.round(performance.now() - startMs)
     this.#checked =
