@@ -29,6 +29,8 @@ const REPLY_MS = 400
 const DRAIN_MS = 3_000
 /** An eviction makes room for the writes in flight. This covers all but the crawler's, and one item. */
 export const SLACK_BYTES = 4_500
+/** A write whose server has died may still wait for room at the leader for this long. */
+const IN_FLIGHT_MS = 5_000
 /** A flush is recorded for the keys of this many recent operations. */
 const FLUSHED_COUNT = 60
 /** A member that waits before its next flush still serves the sessions. */
@@ -62,8 +64,8 @@ export class Visitors {
   readonly #steady: { isStopped: boolean }[] = []
   #readers: SteadyReaders | null = null
   #pipelines: DeepPipelines | null = null
-  /** The size of the crawler's writes that may still be in flight. */
-  #unconfirmedBytes = 0
+  /** The crawler's writes that may still be in flight. */
+  readonly #unconfirmed = new Set<{ readonly bytes: number; readonly sentMs: number }>()
   #isDrained = true
   #count = 0
 
@@ -221,9 +223,10 @@ export class Visitors {
       return `set ${key} 0 0 ${size}\r\n${'.'.repeat(size)}\r\n`
     })
     const requests = sets.join('')
-    this.#unconfirmedBytes += requests.length
+    const writes = { bytes: requests.length, sentMs: this.#world.nowMs }
+    this.#unconfirmed.add(writes)
     this.#ask(requests, (reply) => {
-      if (reply === 'STORED\r\n'.repeat(count)) this.#unconfirmedBytes -= requests.length
+      if (reply === 'STORED\r\n'.repeat(count)) this.#unconfirmed.delete(writes)
     })
   }
 
@@ -255,7 +258,8 @@ export class Visitors {
 
   /** Call when the servers have just served, so that one of them has applied every acknowledged write. */
   checkSessions(): void {
-    this.#unconfirmedBytes = 0
+    for (const writes of this.#unconfirmed)
+      if (writes.sentMs < this.#world.nowMs - IN_FLIGHT_MS) this.#unconfirmed.delete(writes)
     const appliedOf = ({ replica }: ServerProcess): number => replica?.machine.appliedIndex ?? 0
     const newest = this.#servers.reduce((a, b) => (appliedOf(a) >= appliedOf(b) ? a : b))
     for (const [key, state] of this.#sessions) {
@@ -288,7 +292,8 @@ export class Visitors {
       seen.add(version)
       this.evicted.add(key)
       new Recorder(this.#world, this.#driver.history, version).begin(key, { kind: 'delete' })
-      if (keptBytes >= keptShare * this.limitBytes - SLACK_BYTES - this.#unconfirmedBytes) return
+      const unconfirmedBytes = this.#unconfirmed.values().reduce((sum, { bytes }) => sum + bytes, 0)
+      if (keptBytes >= keptShare * this.limitBytes - SLACK_BYTES - unconfirmedBytes) return
       const what = `${key}, with ${keptBytes} bytes kept`
       this.#driver.failLater('no kept item is evicted while there is room', what)
     }
