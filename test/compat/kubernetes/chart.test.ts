@@ -21,11 +21,10 @@ async function rendered(values: object, flags: string[] = [], chart = CHART) {
   const objects = await renderChart({ ...REQUIRED_VALUES, ...values }, flags, chart)
   const find = (wanted: string) => objects.find(({ kind }) => kind === wanted)
   const pod = find('StatefulSet').spec.template
-  const [check, keep] = objects
-    .filter(({ kind }) => kind === 'Job')
-    .map(({ spec }) => spec.template)
+  const jobs = objects.filter(({ kind }) => kind === 'Job')
+  const [check, keep] = jobs.map(({ spec }) => spec.template)
   const pods = objects.flatMap(({ spec }) => spec?.template ?? [])
-  return { objects, find, pod, pods, check, keep, server: pod.spec.containers[0] }
+  return { objects, find, jobs, pod, pods, check, keep, server: pod.spec.containers[0] }
 }
 
 function temporaryDirectory(): string {
@@ -320,6 +319,43 @@ describe.skipIf(!hasHelm())('the chart', () => {
     const values = { ...EVERY_VALUE, existingSecret: 'mine' }
     expect((await rendered(values)).find('Secret')).toBeUndefined()
     expect(await renderChart(values)).toEqual(await renderChart(values))
+  })
+
+  test('asks for no log of a hook, which would crash Flux', async () => {
+    const { jobs } = await rendered({})
+    expect(jobs).toHaveLength(2)
+    expect(JSON.stringify(jobs)).not.toContain('hook-output-log-policy')
+  })
+
+  test('has the fields that Kubernetes adds to a claim, which Argo CD compares', async () => {
+    expect((await rendered({})).find('StatefulSet').spec.volumeClaimTemplates).toMatchObject([
+      { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'data' } },
+    ])
+  })
+
+  async function jobNames(values: object, flags: string[] = []): Promise<string[]> {
+    return (await rendered(values, flags)).jobs.map(({ metadata }) => metadata.name)
+  }
+
+  test.each([
+    { keep: ['session:', 'cart:'] },
+    { keepId: ['{hex:64}'] },
+    { image: 'raftcached:2' },
+    { replicas: 5 },
+    { hooks: { podLabels: { job: 'yes' } } },
+  ])('renames its Jobs for %j, because kubectl apply cannot change them', async (change) => {
+    expect(new Set([...(await jobNames({})), ...(await jobNames(change))]).size).toBe(4)
+  })
+
+  test('lets Kubernetes delete its finished Jobs', async () => {
+    for (const { spec } of (await rendered({})).jobs)
+      expect(spec.ttlSecondsAfterFinished).toBeGreaterThan(0)
+  })
+
+  test("gives its Jobs the guide's names in an upgrade, and valid names otherwise", async () => {
+    expect(await jobNames({}, ['--is-upgrade'])).toEqual(['sessions-check', 'sessions-keep'])
+    for (const name of await jobNames({ fullnameOverride: 'a'.repeat(52) }))
+      expect(name).toMatch(/^[-a-z0-9]{1,63}$/)
   })
 
   test('keeps Kubernetes and YAML from changing a prefix', async () => {

@@ -1,6 +1,9 @@
 /**
  * Runs the commands of docs/deployments/kubernetes.md on real pods, under Pod Security `restricted`, while
  * three sites have visitors. Each test prints its failed pages. The tests of the chart build on each other.
+ *
+ * The one node has local volumes. It cannot show the death of a node, a partition between nodes, zones, network
+ * policies, meshes, or volumes that move between nodes. Neither Flux nor Argo CD is run.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -68,6 +71,14 @@ async function checkVisitors(visitors: Visitors, what: string, hadMajority = tru
   expect(pages.filter(({ site, result }) => site !== 'persistent' && result !== 'ok')).toEqual([])
 }
 
+/** Runs a command of Helm that its first hook must refuse. @returns the log of that hook. */
+async function refusalOf(script: string | undefined): Promise<string> {
+  const output = await run(script).catch((error: Error) => error.message)
+  const [job] = /sessions-check(-[0-9a-f]{8})?/.exec(output) ?? []
+  if (job === undefined) throw new Error(`the hook has not refused ${script}\n${output}`)
+  return run(`kubectl logs job/${job} --all-containers`)
+}
+
 /** Changes when one of the objects is replaced, or is being deleted. */
 function identitiesOf(objects: string): Promise<string> {
   return run(
@@ -128,7 +139,7 @@ longDescribe('Kubernetes', () => {
 })
 
 function chartScenarios(): void {
-  const [install, drill, createSecret] = guide('Install')
+  const [install, drill, createSecret, applyRendered] = guide('Install')
   const [upgrade, removePrefix, deleteClaims] = guide('Change the values')
   const [undo, repair] = guide('Repair a pod that is not ready')
   const upgradeAtOnce = upgrade?.replace(' --wait', '')
@@ -212,7 +223,7 @@ function chartScenarios(): void {
       await run(upgrade)
       expect(await inPod('sessions-0', 'config keep')).toContain('cart:')
       setValues({ keep: ['_session_id:'], except: ['all', 'a:'] })
-      await expect(run(upgrade)).rejects.toThrow('cannot be combined')
+      expect(await refusalOf(upgrade)).toContain('cannot be combined')
       setValues({ except: [] })
       await run(upgrade)
       expect(await inPod('sessions-0', 'config keep')).toContain('cart:')
@@ -245,12 +256,12 @@ function chartScenarios(): void {
     await checkVisitors(visitors, 'death of a pod', false)
     const survivors = await identitiesOf('pods sessions-1 sessions-2')
     // The deployed revision has changed the pods, and a return to it must not count as another change.
-    await expect(run('helm rollback sessions 1')).rejects.toThrow('are not ready: sessions-0')
+    expect(await refusalOf('helm rollback sessions 1')).toContain('are not ready: sessions-0')
     await run(`helm rollback sessions $(helm history sessions | awk '/\\tdeployed/ { print $1 }')`)
     setValues({ keep: ['_session_id:', 'wishes:'] })
     await run(upgradeAtOnce)
     setValues({ memory: 256 })
-    await expect(run(upgrade)).rejects.toThrow('these pods are not ready: sessions-0')
+    expect(await refusalOf(upgrade)).toContain('these pods are not ready: sessions-0')
     expect(await identitiesOf('pods sessions-1 sessions-2')).toBe(survivors)
     await run(repair)
     await run('kubectl rollout status statefulset/sessions')
@@ -338,11 +349,9 @@ function chartScenarios(): void {
       ${createSecret}
       kubectl patch secret sessions-key --patch '{"stringData":{"users":"app:secret"}}'`)
     setValues({ existingSecret: 'sessions-key', login: { enabled: true } })
-    await run(
-      'helm template sessions examples/deploy/chart --values values.yaml | kubectl apply --filename -',
-    )
+    await run(applyRendered)
     await awaitReady(...PODS)
-    await run('kubectl wait job/sessions-keep --for=condition=Complete --timeout=120s')
+    await run('kubectl wait jobs --all --for=condition=Complete --timeout=120s')
     await until(
       'sleep 1; kubectl exec deployment/sessions-backup -- ls /backups | grep -q keystore',
     )
@@ -365,6 +374,12 @@ function chartScenarios(): void {
       run('kubectl rollout restart statefulset/sessions'),
     ])
     expect(replies.split('\r\n')).toEqual(Array(301).fill('STORED'))
+  })
+
+  scenario('keeps a new prefix when it is rendered and applied again', async () => {
+    setValues({ keep: [...values.keep, 'orders:'] })
+    await run(applyRendered)
+    await until('sleep 1; kubectl exec sessions-0 -- raftcached config keep | grep orders:')
   })
 }
 

@@ -5,9 +5,9 @@ app.kubernetes.io/instance: {{ include "raftcached.name" (first .) | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
-{{/* An object's metadata. The argument has the root context, and may have a suffix for the name, labels and annotations. */}}
+{{/* An object's metadata. The argument has the root context, and may have a name or a suffix for it, labels and annotations. */}}
 {{- define "raftcached.metadata" -}}
-name: {{ print (include "raftcached.name" .root) (.suffix | default "") | quote }}
+name: {{ .name | default (print (include "raftcached.name" .root) (.suffix | default "")) | quote }}
 namespace: {{ quote .root.Release.Namespace }}
 labels: {{ include "raftcached.texts" (list .root.Values.commonLabels .labels) }}
 annotations: {{ include "raftcached.texts" (list .root.Values.commonAnnotations .annotations) }}

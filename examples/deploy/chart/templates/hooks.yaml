@@ -8,15 +8,40 @@ labels: {{ include "raftcached.texts" (list $common.labels $labels $hooks.podLab
 annotations: {{ include "raftcached.texts" (list $common.annotations $annotations $hooks.podAnnotations) }}
 {{- end }}
 
-{{- $name := include "raftcached.name" . }}
-{{- $resources := include "raftcached.auxiliaryResources" (list . "256Mi" (.Values.hooks).resources) | trim }}
-{{- $policies := dict "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
-# Refuses an upgrade that would take the majority. It needs no Secret, which Argo CD creates only after this hook.
+{{- /*
+A hook's Job. The argument has the root context, the component, Helm's events and the Job's spec.
+
+kubectl apply takes a hook for an ordinary Job, which Kubernetes neither changes nor runs again. So the name ends
+with a checksum of the spec, except in an upgrade by Helm, which deletes the previous Job itself.
+
+No hook may ask Helm to print its log, because Flux's helm-controller before 1.7 crashes when such a hook fails.
+*/}}
+{{- define "raftcached.hook" -}}
+{{- $name := include "raftcached.name" .root }}
+{{- if .root.Release.IsUpgrade }}
+{{- $name = printf "%s-%s" $name .component }}
+{{- else }}
+{{- /* A Job's name has at most 63 characters. */}}
+{{- $name = printf "%s-%s-%s" (trunc 48 $name) .component (sha256sum .spec | trunc 8) }}
+{{- end }}
+{{- $annotations := dict "helm.sh/hook" .events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
 apiVersion: batch/v1
 kind: Job
-metadata: {{- include "raftcached.metadata" (dict "root" . "suffix" "-check" "annotations" (merge (dict "helm.sh/hook" "pre-upgrade,pre-rollback") $policies)) | nindent 2 }}
-spec:
+metadata: {{- include "raftcached.metadata" (dict "root" .root "name" $name "annotations" $annotations) | nindent 2 }}
+spec: {{- .spec }}
+{{- end }}
+
+{{- define "raftcached.hookResources" -}}
+{{ include "raftcached.auxiliaryResources" (list . "256Mi" (.Values.hooks).resources) | trim }}
+{{- end }}
+
+{{- /* Refuses an upgrade that would take the majority. It needs no Secret, which Argo CD creates only after this hook. */}}
+{{- define "raftcached.checkSpec" }}
+  {{- $name := include "raftcached.name" . }}
+  {{- $resources := include "raftcached.hookResources" . }}
   backoffLimit: 0
+  # The reason for a refusal is only in this Job's log.
+  ttlSecondsAfterFinished: 86400
   template:
     metadata: {{- include "raftcached.hookMetadata" (list . "check") | nindent 6 }}
     spec:
@@ -72,13 +97,15 @@ spec:
             - { name: tmp, mountPath: /tmp }
       volumes:
         - { name: tmp, emptyDir: {} }
----
-# A cluster stores its settings, and ignores the options of later starts. Adding an entry deletes nothing.
-apiVersion: batch/v1
-kind: Job
-metadata: {{- include "raftcached.metadata" (dict "root" . "suffix" "-keep" "annotations" (merge (dict "helm.sh/hook" "post-upgrade") $policies)) | nindent 2 }}
-spec:
+{{- end }}
+
+{{- /* A cluster stores its settings, and ignores the options of later starts. Adding an entry deletes nothing. */}}
+{{- define "raftcached.keepSpec" }}
+  {{- $name := include "raftcached.name" . }}
+  {{- $resources := include "raftcached.hookResources" . }}
   backoffLimit: 6
+  # While this Job exists, kubectl apply cannot repeat it for an entry that was removed and is added again.
+  ttlSecondsAfterFinished: 120
   template:
     metadata: {{- include "raftcached.hookMetadata" (list . "keep") | nindent 6 }}
     spec:
@@ -115,3 +142,8 @@ spec:
           resources: {{- $resources | nindent 12 }}
           volumeMounts: {{- include "raftcached.mounts" . | nindent 12 }}
       volumes: {{- include "raftcached.volumes" . | nindent 8 }}
+{{- end }}
+
+{{ include "raftcached.hook" (dict "root" . "component" "check" "events" "pre-upgrade,pre-rollback" "spec" (include "raftcached.checkSpec" .)) }}
+---
+{{ include "raftcached.hook" (dict "root" . "component" "keep" "events" "post-upgrade" "spec" (include "raftcached.keepSpec" .)) }}

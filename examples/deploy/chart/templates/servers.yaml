@@ -45,6 +45,9 @@ spec:
     matchLabels: {{- $labels | nindent 6 }}
   template: {{- include "raftcached.serverPod" . | nindent 4 }}
   volumeClaimTemplates:
-    - metadata:
+    # Kubernetes adds the first two fields anyway, and Argo CD would take them for a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec: {{- include "raftcached.claim" (.Values.storage | default dict) | nindent 8 }}
