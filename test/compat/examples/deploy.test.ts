@@ -1,6 +1,8 @@
 /**
  * The files of examples/deploy, read by the programs that they are for, or checked against the types
  * that those publish. Where a program is not installed its tests are skipped.
+ *
+ * No test displays the dashboard in Grafana, or runs the Compose clusters under Docker.
  */
 import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
