@@ -106,7 +106,7 @@ export function describeSurvival(session: FoundSession, modes: Modes): string {
   const why = new EvictionRule(unexcepted).allowsKey(key) ? '' : ', because an exception covers it'
   const survivesRestart = persistsSessions ? possibleSessionsUnder(lists)(key) : !isVolatile
   return survivesRestart
-    ? `The key ${name} is not kept${why}: it survives a restart, but a flush or an eviction removes it.${copy}`
+    ? `The key ${name} is not kept${why}: an outage, a flush or an eviction can remove it.${copy}`
     : `The key ${name} is not kept${why}: a restart, a flush or an eviction removes it.${copy}`
 }
 

@@ -177,7 +177,7 @@ test('the commands remove an exception that hides a kept session', async () => {
 test.each([
   [{}, 'a restart, a flush or an eviction removes it'],
   [{ lists: { evict: ['all'], keep: [], keepId: ['{hex:16}'] } }, 'survives a restart and a flush'],
-  [{ isVolatile: false }, 'it survives a restart, but a flush'],
+  [{ isVolatile: false }, 'an outage, a flush or an eviction'],
   [{ isVolatile: false, persistsSessions: true }, 'a restart, a flush or an eviction removes it'],
   [{ lists: { evict: [], keep: [] }, isCacheMode: false }, 'cache mode is off'],
 ])('with %j, says: %s', async (modes, text) => {
