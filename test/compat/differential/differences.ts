@@ -146,6 +146,11 @@ const DIFFERENCES: readonly Difference[] = [
     isShownBy: (words) =>
       words[0] === 'mg' && ['T', 'N', 't'].every((letter) => hasFlag(words, letter)),
   },
+  {
+    name: '22: a line and its block that both end with a bare LF',
+    isShownBy: (words, { lineEnd, block }) =>
+      lineEnd === '\n' && block[Number(words[words[0] === 'ms' ? 2 : 4])] === '\n',
+  },
 ]
 
 /** Each server has its own access records, and another one may come to serve the key. */

@@ -70,7 +70,13 @@ const otherSpaces: Generate = (dice, taste) => {
 const otherLineEnd: Generate = (dice, taste) => {
   const request = goodRequest(dice, taste)
   if (!mayMutate(request)) return request
-  return { ...request, lineEnd: dice.pick(['\n', '\n', '\n', '\r\r\n']), framing: 'loose' }
+  const [lineEnd, blockEnd] = dice.pick([
+    ['\n', '\n'],
+    ['\n', '\r\n'],
+    ['\n', '\r\n'],
+    ['\r\r\n', '\r\n'],
+  ] as const)
+  return { ...request, lineEnd, block: request.block.replace(/\r\n$/, blockEnd), framing: 'loose' }
 }
 
 const otherLength: Generate = (dice) => {
