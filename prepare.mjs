@@ -3,6 +3,7 @@
  * Installs and builds what is missing, so that each of these works alone in a fresh clone:
  *
  * - `node prepare.mjs start` and `node prepare.mjs test`, before `npm start` and `npm test`;
+ * - `node prepare.mjs package`, before `npm run package`;
  * - `node prepare.mjs`, which npm runs after an installation and before it packs the package.
  */
 import { execSync } from 'node:child_process'
@@ -77,14 +78,17 @@ const isBuilt = areInstalled(dependencies) && existsSync('dist/bin/store.js')
 // The first `npx` in a clone runs this script silently, perhaps beside servers that use the build.
 if (isBuilt && process.env.npm_command === 'exec') process.exit(0)
 
+// An update leaves files of earlier builds in `dist`, which must not get into a package.
+const isUpdate = purpose === 'start' || purpose === 'test'
+const build = `npm run build --silent${isUpdate ? ' -- --update' : ''}`
+
 const isOutdated = hasOutdatedPackages()
 if (!isOutdated && canBuild()) {
-  console.error('raftcached: building')
-  run('npm run build --silent')
+  run(build)
 } else if (isOutdated || purpose !== 'start' || !isBuilt) {
-  console.error('raftcached: installing dependencies and building')
+  console.error('raftcached: installing dependencies')
   run('npm ci --ignore-scripts --include=dev --include=optional --no-audit --no-fund')
-  run('npm run build --silent')
+  run(build)
   // Removes what the running installation was told to omit, such as by NODE_ENV=production.
   if (purpose === undefined) run('npm prune --ignore-scripts')
 }

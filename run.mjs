@@ -21,9 +21,6 @@ import { constants } from 'node:os'
  * @property {Command} command
  */
 
-/** @type {Command} */
-const BUILD = { program: process.execPath, args: ['prepare.mjs', 'test'] }
-
 /** @type {Record<string, Record<string, Task>>} */
 const SCRIPTS = {
   suite: {
@@ -102,7 +99,8 @@ async function main([script = '', ...args]) {
   const task = Object.hasOwn(tasks, name) ? tasks[name] : undefined
   if (task === undefined) fail(`${script}: unknown name "${name}"\n\n${usage}`)
 
-  await run(BUILD)
+  const purpose = script === 'package' ? 'package' : 'test'
+  await run({ program: process.execPath, args: ['prepare.mjs', purpose] })
   const taskArgs = isNamed ? args.slice(1) : args
   await run({ ...task.command, args: [...task.command.args, ...taskArgs] })
 }

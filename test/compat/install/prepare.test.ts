@@ -16,11 +16,15 @@ function makePackage(): string {
   return cwd
 }
 
-test('npm start announces the build before the compiler runs', async () => {
+test.each([
+  ['start', 'built --update\n'],
+  ['test', 'built --update\n'],
+  ['package', 'built\n'],
+])('before %s, the build prints %j', async (purpose, output) => {
   const cwd = makePackage()
-  const args = [join(ROOT, 'prepare.mjs'), 'start']
+  const args = [join(ROOT, 'prepare.mjs'), purpose]
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd })
-  expect(stderr).toContain('raftcached: building\nbuilt\n')
+  expect(stderr).toContain(output)
   expect(stdout).toBe('')
 })
 
@@ -39,8 +43,8 @@ test('npx builds only a clone that is not built', async () => {
 })
 
 test.each([
-  ['1.0.0', 'run build --silent\n'],
-  ['2.0.0', expect.stringMatching(/^ci .*\nrun build --silent\n$/)],
+  ['1.0.0', 'run build --silent -- --update\n'],
+  ['2.0.0', expect.stringMatching(/^ci .*\nrun build --silent -- --update\n$/)],
 ])('npm start beside version 1.0.0 of a package that is locked at %s', async (version, calls) => {
   const cwd = makePackage()
   const write = (path: string, text: string) => {
