@@ -16,6 +16,7 @@ import {
   describeEmptyStart,
   describeOpenPorts,
   describeUnusedData,
+  isForming,
   type MemberStatus,
   MISSING_LOGIN,
   quorumSize,
@@ -28,7 +29,7 @@ import { accessOf } from './differences.ts'
 import { describeAgo, describeLag, describeSpan, secondsText, shortSizeText } from './format.ts'
 import { connectionsOf, isDiskFull, isDiskLow, mayBeStuck } from './gauges.ts'
 import { memoryProblems, unkeptSessions } from './memory-problems.ts'
-import { lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
+import { isJoining, lostServerProblems, unjoinedServerProblems } from './missing-servers.ts'
 import { isUnresponsive, type Observation, ownStatusOf, whyOffline } from './observation.ts'
 import {
   clientAddressText,
@@ -63,6 +64,14 @@ const STALLED_MS = 60_000
 const NO_PEER_ADDRESS: Details = {
   summary: 'This server has no peer address',
   advice: 'Check the network of this machine. The other machines may still have a leader.',
+}
+
+const CLUSTER_FORMING: Details = {
+  summary: 'The cluster is forming',
+  advice: 'Wait a few seconds. If this lasts, read the logs of the servers.',
+}
+const SERVER_JOINING: Details = {
+  advice: 'Another server is joining, so wait for it. If this lasts, read its log.',
 }
 
 /** @returns the problems, the most serious first; none for a healthy cluster. */
@@ -139,6 +148,7 @@ function leaderless(observed: ObservedShard): ProblemDraft {
     problem(code, `${who}: ${why}`, { shard, kind: 'noLeader', ...details, ...cause })
   if (observed.ranges?.length === 0) return found('shardNotReady')
   if (isDataMissing(observed)) return found('dataMissing')
+  if (isForming(status)) return found('noCluster', CLUSTER_FORMING)
   if (shard === null && status.cluster === null) return found('noCluster')
   const { voters, live, spare } = toleranceOf(observed)
   if (voters.length === 0) return found('votersUnknown')
@@ -157,7 +167,7 @@ function isDataMissing({ shard, status, members, observation }: ObservedShard): 
   // Without shard 0 the cluster has no ID, and the shards are not observed separately.
   if (shard === null && status.cluster === null) return !!status.shards && registered.some(hasData)
   const isKnown = members.some((member) => member.voter || hasData(member))
-  return !isKnown && registered.some(({ alive }) => alive)
+  return !isKnown && !isForming(status) && registered.some(({ alive }) => alive)
 }
 
 /** A dead server is reported as alive for 3 s, so the status may still name it as the leader. */
@@ -168,7 +178,8 @@ function outageWithLeader(observed: ObservedShard): ProblemDraft | null {
   const hasKeys = observed.ranges?.length !== 0
   if (voters.length === 1 && !status.isSingle && (spare >= 0 || !hasKeys)) {
     const text = `writes are refused: ${whole} has one server and needs two`
-    return problem(hasKeys ? 'singleVoter' : 'shardNotReady', text, { shard })
+    const joining = status.members.some((member) => isJoining(member, status)) && SERVER_JOINING
+    return problem(hasKeys ? 'singleVoter' : 'shardNotReady', text, { shard, ...joining })
   }
   if (!hasKeys) return null
   if (voters.length === 0)

@@ -8,7 +8,7 @@ import {
 } from '../protocol/cluster/status.ts'
 import { describeAgo, describeSpan } from './format.ts'
 import { type Observation, ownStatusOf } from './observation.ts'
-import { isMember, nameOf, type ObservedShard } from './observed-shard.ts'
+import { faultsOf, isMember, nameOf, type ObservedShard } from './observed-shard.ts'
 import { type ProblemDraft, problem } from './problems.ts'
 
 /** A leader adds a registered server within about a second. */
@@ -41,11 +41,21 @@ export function isUnjoined({ alive, unjoinedMs = 0 }: MemberStatus): boolean {
   return alive === true && unjoinedMs >= JOIN_MS
 }
 
+/** Whether a running server can be expected to become a voter without the operator's help. */
+export function isJoining(server: MemberStatus, status: ClusterStatus): boolean {
+  if (server.voter || server.alive !== true || isUnjoined(server)) return false
+  return (
+    !isForeign(server, status) && faultsOf(server).every(({ code }) => code === 'serverStarting')
+  )
+}
+
+function isForeign({ cluster }: MemberStatus, status: ClusterStatus): boolean {
+  return cluster !== null && cluster !== status.cluster
+}
+
 export function unjoinedServerProblems({ shard, status }: ObservedShard): ProblemDraft[] {
   // A server with another cluster's data has a problem of its own.
-  const ours = status.members.filter(isUnjoined).filter(({ cluster }) => {
-    return cluster === null || cluster === status.cluster
-  })
+  const ours = status.members.filter(isUnjoined).filter((server) => !isForeign(server, status))
   return ours.map((server) => {
     const why = whyNotJoined(server, status)
     const text = `${nameOf(server)} has been unable to join for ${describeSpan(server.unjoinedMs ?? 0)}: ${why}`

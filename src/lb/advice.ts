@@ -8,6 +8,7 @@
 import { addressText } from '../io/io.ts'
 import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
+import { describeAwaitedBootstrap } from '../protocol/cluster/status.ts'
 import type { Incarnation } from './duplicate-servers.ts'
 
 /** How to compare two clusters' data. A mistake may have bootstrapped or recovered the wrong one. */
@@ -29,7 +30,7 @@ export function adviceOnData(facts: Facts, isSharded: boolean): string {
   const { cluster, formedBy, directory, reports } = facts
   const others = foreignServers(cluster, reports)
   const former = reports.find((report) => report.id === formedBy && !others.includes(report))
-  if (former) return former.waits ?? `waiting for server ${formedBy} to form the cluster`
+  if (former) return former.waits ?? describeAwaitedBootstrap(former.id)
   const [other] = others
   if (other) {
     const those = `${serversText(others)} of cluster ${other.cluster}`

@@ -4,7 +4,7 @@ import type { Report } from '../protocol/cluster/balancer.ts'
 import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import { NOT_MEMBER, noted } from '../protocol/cluster/conditions.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
-import { lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
+import { FORMING, lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
 import {
   adviceOnData,
   adviceOnLeader,
@@ -161,6 +161,6 @@ function whyNoCluster({ registry, bootstrap }: TrackedShard, nowMs: number): str
   if (live.length < bootstrap.serversNeeded) {
     return 'one server has registered, a new cluster needs two'
   }
-  if (live.some(({ mayForm }) => mayForm)) return 'forming a cluster'
+  if (live.some(({ mayForm }) => mayForm)) return FORMING
   return 'waiting for the first load balancer of their list to form a cluster'
 }

@@ -274,3 +274,17 @@ export function describeUnusedData(ports: readonly number[]): string {
   const names = ports.map((port) => `srv-${port}`).join(', ')
   return `raftcached up started no server for the data in ${names}: to use it, restart with a --cport and --servers that include port ${ports.join(', ')}`
 }
+
+/** The reason for having no leader while a load balancer is about to choose the first server. */
+export const FORMING = 'forming a cluster'
+const TO_FORM = ' to form the cluster'
+
+/** The reason once it has chosen that server. */
+export function describeAwaitedBootstrap(id: string): string {
+  return `waiting for server ${id}${TO_FORM}`
+}
+
+/** Only the reason tells a new cluster, which needs just time, from one whose data is missing. */
+export function isForming({ whyNoLeader }: ClusterStatus): boolean {
+  return [FORMING, TO_FORM].some((ending) => whyNoLeader?.endsWith(ending))
+}

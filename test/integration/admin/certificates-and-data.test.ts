@@ -53,6 +53,26 @@ test('data under another port is a problem only while there is no leader', () =>
 })
 
 test.each([
+  [null, 'forming a cluster'],
+  ['c1', 'waiting for server 00000005 to form the cluster'],
+])('the advice is to wait while cluster %s reports: %s', (cluster, whyNoLeader) => {
+  const members = [member(5, EMPTY), member(6, EMPTY)]
+  expect(problemsIn({ cluster, leader: null, whyNoLeader, members })).toMatchObject([
+    { code: 'noCluster', advice: expect.stringMatching(/^Wait /) },
+  ])
+})
+
+test.each([
+  [{}, /wait for it/],
+  [{ alive: false }, /^Start another server/],
+  [{ unjoinedMs: 5_000 }, /^Start another server/],
+  [{ cluster: 'c2' }, /^Start another server/],
+])('the advice for a sole voter beside an empty server with %o is %s', (state, advice) => {
+  const [first] = problemsIn({ members: [member(1), member(2, { ...EMPTY, ...state })] })
+  expect(first).toMatchObject({ code: 'singleVoter', advice: expect.stringMatching(advice) })
+})
+
+test.each([
   [0, ['dataMissing']],
   [1, ['dataMissing', 'twoVoters']],
 ])('the restored server of shard %i was never started', (missing, codes) => {
