@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The `raftcached` command, which combines `store` and `client`. */
+/** The `raftcached` command. */
 import { launch } from './lib/launch.ts'
 
-launch(() => import('./raftcached/main.ts'))
+launch(() => import('./raftcached/main.ts').then(({ main }) => main('raftcached')))

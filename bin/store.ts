@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The `store` command. */
+/** The `store` command, a short name for `raftcached`. */
 import { launch } from './lib/launch.ts'
 
-launch(() => import('./store/main.ts'))
+launch(() => import('./raftcached/main.ts').then(({ main }) => main('store')))

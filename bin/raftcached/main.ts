@@ -1,15 +1,15 @@
-/** Runs `raftcached`: `store`, or `client` if that is the first argument. */
+/** Runs `raftcached`, whose short name is `store`. The first argument `client` selects the client. */
 
 /** One line of at most 80 characters for each command, the common ones first. */
-const OVERVIEW = `\
-Usage: raftcached <command> [options]
+const overview = (name: string) => `\
+Usage: ${name} <command> [options]
 
 A memcached that does not lose your sessions.
 
 Get started:
   takeover             replace this machine's memcached; keep its sessions
   status               show whether all is well, and what to do if not
-  client               get, set and delete keys, or open a prompt
+  client               get, set, list and delete keys, or open a prompt
   serve                run one server, with memcached's options
   up                   run three servers on this machine, to try them out
 
@@ -50,16 +50,19 @@ Other commands and options:
 For get, set and the other commands of the client: raftcached client --help
 `
 
-const typed = process.argv.slice(2)
-const clientAt = typed[0] === 'help' ? 1 : 0
-if (typed[clientAt] === 'client') {
-  const program = (await import('../client/program.ts')).clientProgram()
-  await program.parseAsync(typed.toSpliced(clientAt, 1), { from: 'user' })
-} else {
+/** @param name The name by which the program was invoked. */
+export async function main(name: 'raftcached' | 'store'): Promise<void> {
+  const typed = process.argv.slice(2)
+  const clientAt = typed[0] === 'help' ? 1 : 0
+  if (typed[clientAt] === 'client') {
+    const program = (await import('../client/program.ts')).clientProgram().name(`${name} client`)
+    await program.parseAsync(typed.toSpliced(clientAt, 1), { from: 'user' })
+    return
+  }
   const { ignoreOutputErrors } = await import('../lib/output.ts')
   const { runStore, storeProgram } = await import('../store/program.ts')
   ignoreOutputErrors()
   const program = await storeProgram(typed[0])
-  program.helpInformation = () => OVERVIEW
-  await runStore(program)
+  program.helpInformation = () => overview(name)
+  await runStore(program.name(name))
 }

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { createProgram, HELP_HINT } from '../lib/environment.ts'
 import { reportFailure } from '../lib/errors.ts'
 
-/** In the order of `store --help`. */
+/** In the order of the command reference. */
 const SUBCOMMANDS = new Map<string, () => Promise<{ register(program: Command): void }>>([
   ['up', () => import('./up/command.ts')],
   ['serve', () => import('./serve/command.ts')],
@@ -43,20 +43,9 @@ export async function storeProgram(word = ''): Promise<Command> {
   const only = word === 'completion' ? undefined : SUBCOMMANDS.get(word)
   const loaders = only ? [only] : [...SUBCOMMANDS.values()]
   for (const { register } of await Promise.all(loaders.map((load) => load()))) register(program)
-  if (!only && word !== '') await suggestClient(program, word)
+  const isUnknown = /^[^-]/.test(word) && word !== 'help' && !SUBCOMMANDS.has(word)
+  if (isUnknown) (await import('./suggestions.ts')).addSuggestion(program, word)
   return program
-}
-
-/** Makes `raftcached get` name the command that the user means. */
-async function suggestClient(program: Command, word: string): Promise<void> {
-  const { CLI_COMMANDS } = await import('../client/commands.ts')
-  const names = [...CLI_COMMANDS.map(({ name }) => name), 'watch', 'lock', 'import', 'export']
-  if (!names.includes(word)) return
-  program.on('command:*', () =>
-    program
-      .showHelpAfterError(false)
-      .error(`error: unknown command '${word}'\n(Did you mean client ${word}?)`),
-  )
 }
 
 export async function runStore(program: Command): Promise<void> {

@@ -23,6 +23,13 @@ test('its help has one line for each command, in short groups', async () => {
   expect(help).toContain('raftcached client --help')
 })
 
+test('store is a short name, with the same help and the same commands', async () => {
+  const short = async (...args: string[]) =>
+    (await run(process.execPath, [commandPath('store'), ...args])).stdout
+  expect(await short('--help')).toBe((await said('--help')).replace('raftcached', 'store'))
+  expect(await short('client', 'get', '--help')).toContain('Usage: store client get')
+})
+
 test('the help of serve tells --join from the command join', async () => {
   const help = (await said('serve', '--help', '--verbose')).replace(/\s+/g, ' ')
   expect(help).toMatch(/--join <list> [^<]* not the command raftcached join/)

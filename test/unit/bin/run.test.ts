@@ -60,14 +60,36 @@ test('mistyped input stays on one line', async () => {
   expect(written.join('')).toBe("error: unknown command 'statu'\n(Did you mean status?)\n")
 })
 
-test.each(['get', 'set', 'delete', 'export'])('raftcached %s suggests the client', async (word) => {
+async function errorFor(word: string): Promise<string> {
   const written: string[] = []
   const program = (await storeProgram(word)).exitOverride()
   program.configureOutput({ writeErr: (text) => written.push(text) })
   await expect(program.parseAsync([word, 'k', '--json'], { from: 'user' })).rejects.toMatchObject({
     exitCode: 1,
   })
-  expect(written.join('')).toBe(
+  return written.join('')
+}
+
+test.each(['get', 'set', 'delete', 'export'])('raftcached %s suggests the client', async (word) => {
+  expect(await errorFor(word)).toBe(
     `error: unknown command '${word}'\n(Did you mean client ${word}?)\n`,
   )
 })
+
+test.each([
+  ['leader', '(Did you mean status?)'],
+  ['start', '(Did you mean up?)'],
+  ['ls', '(Did you mean client keys?)'],
+  ['down', 'press Ctrl-C'],
+  ['stauts', '(Did you mean status?)'],
+  ['Status', '(Did you mean status?)'],
+])('raftcached %s is answered with: %s', async (word, hint) => {
+  expect(await errorFor(word)).toContain(hint)
+})
+
+test.each(['save', 'login', 'remote', 'restart', 'discover', 'move', 'share', 'init', 'handover'])(
+  'raftcached %s suggests nothing, because the nearest command may do damage',
+  async (word) => {
+    expect(await errorFor(word)).not.toContain('Did you mean')
+  },
+)
