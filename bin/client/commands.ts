@@ -5,13 +5,23 @@
 
 import { describeStatus } from '../../src/admin/status-screen.ts'
 import type { Client, WriteOptions } from '../../src/client/api.ts'
+import { IS_LISTED } from '../../src/client/list-keys.ts'
 import type { Disk } from '../../src/io/io.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { decodeUtf8 } from '../../src/protocol/latin1.ts'
 import { printable, valueJson } from '../../src/protocol/printable.ts'
 import { hashImage } from './image-hash.ts'
 import { UsageError } from './outcome.ts'
-import { type CliReply, done, noSuchKey, notDone, quotedValue, shown } from './reply.ts'
+import {
+  type CliReply,
+  done,
+  listedKey,
+  noKeys,
+  noSuchKey,
+  notDone,
+  quotedValue,
+  shown,
+} from './reply.ts'
 
 /** What commands need to run. */
 export interface CliContext {
@@ -109,6 +119,18 @@ export const CLI_COMMANDS: readonly CliCommand[] = [
       const [key = ''] = args.map(wordOf)
       const value = await context.client.get(key, readOptions(context, options))
       return [value ? shown('', value, { key, found: true }) : noSuchKey(key)]
+    },
+  },
+  {
+    name: 'keys',
+    params: '[prefix]',
+    options: [],
+    help: 'list all keys, or those with a prefix',
+    example: 'keys session:',
+    run: async (context, args) => {
+      const prefix = wordOf(args[0])
+      const replies = await Array.fromAsync(keysWith(context, prefix), listedKey)
+      return replies.length > 0 ? replies : [noKeys(prefix)]
     },
   },
   {
@@ -355,6 +377,17 @@ export function keyAndValue(args: readonly Buffer[]): [string, Buffer] {
 function keyAndAmount(args: readonly Buffer[]): [string, bigint] {
   const [key = '', by = '1'] = args.map(wordOf)
   return [key, wholeNumber('amount', by, BigInt)]
+}
+
+/** Includes the keys that only other clients can store. @throws UsageError for a pattern. */
+export function keysWith(context: CliContext, prefix: string): AsyncIterable<string> {
+  assertNoPattern(prefix)
+  const options = { prefix, ...callOptions(context), [IS_LISTED]: true }
+  return context.client.keys(options)
+}
+
+export function assertNoPattern(prefix: string): void {
+  if (prefix.endsWith('*')) throw new UsageError('a prefix is not a pattern: remove the *')
 }
 
 export function callOptions({ timeoutMs, signal }: CliContext) {

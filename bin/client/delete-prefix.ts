@@ -3,12 +3,12 @@
  */
 import { InvalidArgumentError } from 'commander'
 import { StoreError } from '../../src/client/errors.ts'
-import { keyBytes } from '../../src/client/key-strings.ts'
 import { IS_LISTED } from '../../src/client/list-keys.ts'
 import type { Io } from '../../src/io/io.ts'
-import { printableJson, printableKey } from '../../src/protocol/printable.ts'
-import { printing, printProgress } from '../lib/output.ts'
-import { type CliContext, callOptions } from './commands.ts'
+import { printableJson } from '../../src/protocol/printable.ts'
+import { printProgress } from '../lib/output.ts'
+import { assertNoPattern, type CliContext, callOptions, keysWith } from './commands.ts'
+import { printKeys } from './keys.ts'
 import { EXIT, UsageError } from './outcome.ts'
 import { assertIntact } from './single.ts'
 
@@ -44,7 +44,7 @@ export function checkDeleteTarget(key: string | undefined, { prefix, dryRun }: D
   if (prefix === undefined && dryRun) throw new UsageError('--dry-run is for --prefix')
   if (prefix === '')
     throw new UsageError('the prefix is empty: raftcached client flush --all removes all items')
-  if (prefix?.endsWith('*')) throw new UsageError('a prefix is not a pattern: remove the *')
+  assertNoPattern(prefix ?? '')
   assertIntact(prefix ?? '')
 }
 
@@ -55,26 +55,13 @@ export async function runDeletePrefix(
   flags: DeleteFlags,
 ): Promise<number> {
   const { prefix = '', dryRun = false, json = false } = flags
-  const options = { prefix, ...callOptions(context), [IS_LISTED]: true }
-  const keys = context.client.keys(options)
-  const count = dryRun ? await listKeys(keys, json) : await deleteKeys(io, context, keys)
+  const keys = keysWith(context, prefix)
+  const count = dryRun ? await printKeys(keys, json) : await deleteKeys(io, context, keys)
   const what = `${keysText(count)} ${dryRun ? 'would be deleted' : 'deleted'}`
   if (json) process.stdout.write(`${printableJson({ prefix, count, dryRun })}\n`)
   else if (dryRun) printProgress(what)
   else process.stdout.write(`${what}\n`)
   return count > 0 ? EXIT.done : EXIT.no
-}
-
-async function listKeys(keys: AsyncIterable<string>, isJson: boolean): Promise<number> {
-  let count = 0
-  await printing(async (out) => {
-    for await (const key of keys) {
-      count++
-      out.line(isJson ? printableJson({ key }) : printableKey(keyBytes(key)))
-      await out.maybeFlush()
-    }
-  })
-  return count
 }
 
 async function deleteKeys(

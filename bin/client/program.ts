@@ -19,6 +19,7 @@ import {
 } from './delete-prefix.ts'
 import { History, historyPath } from './history.ts'
 import { openInput } from './input.ts'
+import { KEYS_HELP, runKeys } from './keys.ts'
 import { LOCK_HELP, type LockFlags, runLock } from './lock.ts'
 import { addCopyFlags, type CopyFlags, fileOf, parseMemcached, runCopy } from './memcached.ts'
 import { EXIT, EXIT_HELP, errorJson, exitStatusOf, moreSevere, UsageError } from './outcome.ts'
@@ -109,6 +110,7 @@ Examples:
 
   for (const word of CLI_COMMANDS) {
     if (word.name === 'delete') addDelete(program, word)
+    else if (word.name === 'keys') addKeys(program, word)
     else addCommand(program, word)
   }
 
@@ -259,6 +261,18 @@ function addCommand(program: Command, word: ClientCommand): void {
         withClient(io, flags, (context) => runSingle(word, typed, flags, context)),
       )
     })
+}
+
+/** On the command line, `keys` does not collect its replies. */
+function addKeys(program: Command, word: ClientCommand): void {
+  addFlags(program.command(`${word.name} ${word.params}`))
+    .description(word.help)
+    .addHelpText('after', `${KEYS_HELP}\n\nExample:\n  raftcached client ${word.example}`)
+    .action((prefix: string | undefined, flags: ClientFlags) =>
+      run(flags, () =>
+        withClient(io, flags, (context) => runKeys(context, prefix ?? '', flags.json === true)),
+      ),
+    )
 }
 
 /** On the command line, `delete` takes a prefix too. */

@@ -1,6 +1,7 @@
 /** A command's reply in three forms: text for a person, exact bytes for a pipe, and JSON. */
 
-import { onOneLine, printable, valueJson } from '../../src/protocol/printable.ts'
+import { keyBytes } from '../../src/client/key-strings.ts'
+import { onOneLine, printable, printableKey, valueJson } from '../../src/protocol/printable.ts'
 
 export interface CliReply {
   /** False for a negative answer, such as a missing key, which is not an error. */
@@ -39,6 +40,16 @@ export function shown(before: string, value: Buffer, json: object): CliReply {
 
 export function noSuchKey(key: string): CliReply {
   return notDone(`no such key: ${printable(Buffer.from(key))}`, { key, found: false })
+}
+
+export function listedKey(key: string): CliReply {
+  return done(printableKey(keyBytes(key)), { key })
+}
+
+export function noKeys(prefix: string): CliReply {
+  const text =
+    prefix === '' ? 'there are no keys' : `no key begins with ${printable(Buffer.from(prefix))}`
+  return notDone(text, { prefix, found: false })
 }
 
 /** The value in quotes, as it could be typed. */

@@ -27,7 +27,11 @@ export async function runSingle(
   if (flags.raw && words.length !== 1) throw new UsageError('--raw is for one key')
   for (const word of words) assertIntact(word)
   const args = await argsOf(command, words)
-  const replies = await command.run(context, args, flags)
+  return printReplies(await command.run(context, args, flags), flags)
+}
+
+/** @returns the exit status. */
+export function printReplies(replies: readonly CliReply[], flags: SingleFlags): number {
   for (const reply of replies) {
     if (flags.json) process.stdout.write(`${printableJson(reply.json)}\n`)
     else if (reply.isDone) process.stdout.write(outputOf(reply, flags.raw === true))

@@ -53,6 +53,7 @@ import {
   parseSeconds,
   parseSegmentBytes,
   parseServer,
+  parseServerAddresses,
   parseServers,
   parseShards,
   parseSocketPath,
@@ -76,7 +77,7 @@ const OPTIONS = {
   // Addresses
   server: {
     flags: '--server <host:port>',
-    help: 'query this server instead of a load balancer',
+    help: 'query this server instead of a load balancer; a host alone has port 11211',
     parse: parseServer,
     group: 'cluster',
     commands: ['proxy', 'client'],
@@ -84,8 +85,8 @@ const OPTIONS = {
     variants: {
       proxy: {
         flags: '--server <list>',
-        help: 'servers to ask instead of a load balancer, as host:port',
-        parse: parseView,
+        help: 'servers to ask instead of a load balancer, as host:port; a host alone has port 11211',
+        parse: parseServerAddresses,
       },
     },
   },

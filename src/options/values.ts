@@ -8,7 +8,10 @@ import { ZONE_LENGTH_MAX } from '../protocol/cluster/balancer.ts'
 import { SHARDS_MAX } from '../protocol/cluster/shard-state.ts'
 import { MEMBERS_MAX } from '../protocol/cluster/status.ts'
 import { ITEM_SIZE_BOUNDS } from '../protocol/commands/commands.ts'
-import { CLIENT_MEMORY_BYTES_MIN } from './defaults.ts'
+import { CLIENT_MEMORY_BYTES_MIN, STANDALONE } from './defaults.ts'
+
+/** A name or an IP address. */
+const HOST = /^[\w.:%-]{1,253}$/
 
 export function parsePort(text: string): number {
   const port = Number(text)
@@ -51,7 +54,14 @@ export function parseAddresses(text: string): Address[] {
 
 /** Parses a list of addresses, ignoring whitespace. */
 export function parseView(text: string): Address[] {
-  return text.split(',').flatMap((each) => (each.trim() === '' ? [] : parseAddress(each.trim())))
+  return itemsOf(text).map(parseAddress)
+}
+
+function itemsOf(list: string): string[] {
+  return list
+    .split(',')
+    .map((item) => item.trim())
+    .filter(Boolean)
 }
 
 /** Without a port, a peer has the same port as this server. */
@@ -78,7 +88,7 @@ export function parsePeers(text: string): PeerName[] {
   }
   return words.map((word) => {
     const name = hasPort(word) ? parseAddress(word) : { host: parseHost(word) }
-    if (/^[\w.:%-]{1,253}$/.test(name.host) && !isWildcardAddress(name.host)) return name
+    if (HOST.test(name.host) && !isWildcardAddress(name.host)) return name
     throw new InvalidArgumentError(`${word} is not the name or the address of a server.`)
   })
 }
@@ -211,5 +221,17 @@ export function parseDirectory(text: string): string {
 
 /** A path names the Unix socket of `raftcached serve -s`. */
 export function parseServer(text: string): Address {
-  return text.includes('/') ? socketAddress(text.replace(/^unix:/, '')) : parseAddress(text)
+  return text.includes('/') ? socketAddress(text.replace(/^unix:/, '')) : parseServerAddress(text)
+}
+
+export function parseServerAddresses(text: string): Address[] {
+  return itemsOf(text).map(parseServerAddress)
+}
+
+/** A host alone has memcached's port. A number alone is a port without its host. */
+function parseServerAddress(text: string): Address {
+  if (hasPort(text)) return parseAddress(text)
+  const host = parseHost(text.trim())
+  if (HOST.test(host) && !/^\d+$/.test(host)) return { host, port: STANDALONE.port }
+  throw new InvalidArgumentError('a server is like web1, 127.0.0.1:7001 or [fd00::8]:7001.')
 }

@@ -47,6 +47,17 @@ test.each([
   expect((await served.stats()).curr_items).toBe('1231')
 })
 
+test('raftcached client keys lists all keys, or those with a prefix', async () => {
+  const linesOf = async (...args: string[]) =>
+    (await client('keys', ...args)).stdout.trimEnd().split('\n')
+  expect(await linesOf()).toHaveLength(1_231)
+  expect(await linesOf('page:')).toHaveLength(1_200)
+  expect(await linesOf('page:1199', '--json')).toEqual(['{"key":"page:1199"}'])
+  const stderr = 'raftcached client: no key begins with none\n'
+  expect(await client('keys', 'none')).toMatchObject({ code: 1, stdout: '', stderr })
+  expect((await client('keys', 'page:*')).code).toBe(2)
+})
+
 test('raftcached client delete --prefix removes only that prefix, and nothing in a dry run', async () => {
   const dry = await client('delete', '--prefix', 'page:', '--dry-run')
   expect(dry.stdout.trimEnd().split('\n')).toHaveLength(1_200)
@@ -70,6 +81,7 @@ test('raftcached client delete --prefix removes keys with spaces and control cha
   }
   expect(await connection.set(`z:${'k'.repeat(248)}`, 'v')).toBe('STORED')
   connection.close()
+  expect((await client('keys', 'z:')).stdout.split('\n')).toContain('z:\\n')
   expect(await client('delete', '--prefix', 'z:')).toMatchObject({ stdout: '4 keys deleted\n' })
 })
 
