@@ -102,7 +102,7 @@ export function ioToReach(plain: Io, { server, lb }: ClusterFlags): Io {
   const defaults = lb ? [] : [LOCAL_BALANCER, STANDALONE]
   const why = async () => (localServiceAddress() ? null : whyServiceStopped(plain.disk))
   const io = explainingRefusals(plain, lb || server ? [] : [LOCAL_BALANCER], () =>
-    whyNoServer(plain),
+    whyNoServer(plain, LOCAL_BALANCER),
   )
   return throughSocket(explainingRefusals(io, defaults, why), server)
 }

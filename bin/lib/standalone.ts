@@ -83,12 +83,9 @@ export function isInDedicatedCluster(): boolean {
   return DEDICATED_UNITS.some((path) => existsSync(path))
 }
 
-/** Only memcached reports a version of libevent. */
-export function isMemcached(io: Io, server: Address): Promise<boolean> {
-  return ask(io, server, 'stats', 'server', IDENTIFY_MS).then(
-    (lines) => parseStats(lines).has('libevent'),
-    () => false,
-  )
+/** The statistics by which the program at an address is identified; null if it sends none in time. */
+export function statsAt(io: Io, server: Address): Promise<ReadonlyMap<string, string> | null> {
+  return ask(io, server, 'stats', 'server', IDENTIFY_MS).then(parseStats, () => null)
 }
 
 export function isRefused({ network, timers }: Io, address: Address): Promise<boolean> {

@@ -120,10 +120,11 @@ export function query(
   })
 }
 
-/** A server that does not answer may be of any kind, so only its port can suggest a command. */
-function startHint(whom: ProcessKind, { port }: Address): string {
-  if (port === SERVE_PORT) return 'is it running? start one with: raftcached serve'
-  return `is it running, and ${PORT_HINTS[whom]}`
+/** A server that does not answer may be of any kind, so only its address can suggest a command. */
+function startHint(whom: ProcessKind, { host, port }: Address): string {
+  if (port !== SERVE_PORT) return `is it running, and ${PORT_HINTS[whom]}`
+  if (!isLoopback(host)) return 'is it running, and does it listen on that address?'
+  return 'is it running? start one with: raftcached serve'
 }
 
 /**

@@ -214,7 +214,7 @@ export function serverRoutes(options: ServerRoutesOptions): HttpRoute[] {
   ]
 }
 
-export type ListenParts = Omit<Parts, 'events' | 'pageFiles'>
+export type ListenParts = Omit<Parts, 'events' | 'pageFiles'> & Pick<ServerParts, 'whyNoKeys'>
 export type FrontParts = Omit<FrontOptions, 'timers' | 'address' | 'connectionsMax'>
 
 /** @param defaultPort Used without `--hport`. @returns null if HTTP is disabled, or if the default port is in use. */
@@ -231,10 +231,11 @@ export async function listen(
     return await HttpFront.start({ ...rest, tls, timers: io.timers, address, connectionsMax })
   } catch (error) {
     if (flags.hport !== undefined) throw error
-    logger.warn(
-      {},
-      `HTTP is disabled: ${explain(error)}; free that port, or set --hport to 0 for none; another --hport would also offer the keys over HTTP`,
-    )
+    const advice =
+      parts.whyNoKeys === undefined
+        ? 'set --hport to a free port, or to 0 for none'
+        : 'free that port, or set --hport to 0 for none; another --hport would also offer the keys over HTTP'
+    logger.warn({}, `HTTP is disabled: ${explain(error)}; ${advice}`)
     return null
   }
 }

@@ -16,7 +16,7 @@ import { overviewOf } from '../../../src/admin/overview.ts'
 import { isAdvisory } from '../../../src/admin/problems.ts'
 import { describeStatus } from '../../../src/admin/status-screen.ts'
 import type { Io } from '../../../src/io/io.ts'
-import { DEFAULT_RULES, PROXY_PORT } from '../../../src/options/defaults.ts'
+import { DEFAULT_RULES } from '../../../src/options/defaults.ts'
 import type { CommandOption, UpOptions } from '../../../src/options/table.ts'
 import { optionsOf } from '../../../src/options/table.ts'
 import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
@@ -28,7 +28,7 @@ import { proxyArguments } from '../../lib/proxy-process.ts'
 import { reportReady } from '../../lib/service-manager.ts'
 import { exit, onStopSignal } from '../../lib/signals.ts'
 import { type ChildOptions, Supervisor } from '../../lib/supervisor.ts'
-import { mayOfferProxy, pagePortOf } from './page-address.ts'
+import { chooseOptionalPorts, type OptionalPorts } from './page-address.ts'
 import { portsOf, type ServerPorts, unusedDataPorts } from './server-ports.ts'
 import { shardLayoutOf, votersMaxOf } from './shard-plan.ts'
 import type { TerminalView } from './terminal-view.ts'
@@ -56,13 +56,12 @@ export async function up(
   command: string,
   flags: UpOptions & ServerPorts,
 ): Promise<void> {
-  const isOffered = flags.proxy === undefined && (await mayOfferProxy(flags))
-  const options = isOffered ? { ...flags, proxy: PROXY_PORT } : flags
+  const optional = await chooseOptionalPorts(flags)
+  const options = { ...flags, ...optional.flags }
   shardLayoutOf(options) // validates the flags before anything is created
   await watchKeys(plain, QUIET, options)
   const { io } = await watchTls(plain, QUIET, options)
   await io.disk.makeDirectory(options.data)
-  const pagePort = await pagePortOf(options)
   const output = new LossyOutput(1, (lost) =>
     print(`lines dropped because the output was blocked: ${lost}`),
   )
@@ -73,7 +72,8 @@ export async function up(
   if (unused.length > 0) print(`Note: ${describeUnusedData(unused)}.`)
   const { promise: ended, resolve: end } = Promise.withResolvers<void>()
   const stop = () => void supervisor.stop().then(end)
-  const supervisor = new Supervisor(membersOf(options, unused, isOffered), {
+  const proxy = { isOptional: flags.proxy === undefined, hasHttp: optional.hasProxyHttp }
+  const supervisor = new Supervisor(membersOf(options, unused, proxy), {
     io,
     fork(args, name) {
       const child = forkMember(command, args, view !== null)
@@ -88,7 +88,7 @@ export async function up(
   })
   onStopSignal(stop)
   supervisor.start()
-  await awaitReady(io, supervisor, options, print, view, pagePort)
+  await awaitReady(io, supervisor, options, print, view, optional)
   if (view) void watch(io, supervisor, options, view)
   await ended
   await view?.end()
@@ -113,7 +113,7 @@ async function awaitReady(
   options: UpOptions,
   print: (text: string) => void,
   view: TerminalView | null,
-  pagePort: number | null,
+  { pagePort, notes }: OptionalPorts,
 ): Promise<void> {
   const mayLogIn = await readCredentials(io.disk, loginFlags(options)).then(
     () => true,
@@ -122,12 +122,15 @@ async function awaitReady(
   const describe = view ? describeMembers : describeStatus
   const startedMs = io.clock.monotonicMs()
   let printedMs = startedMs
+  // Until the members have started, the other program may be this very cluster, in another terminal.
+  const unprintedNotes = [...notes]
   let failure = ''
   const onFailure = (error: Error) => {
     failure = error.message
   }
   while (!supervisor.isStopping) {
     const { isStarted } = supervisor
+    if (isStarted) for (const note of unprintedNotes.splice(0)) print(note)
     const status = isStarted ? await askBalancer(io, options, onFailure) : null
     if (supervisor.isStopping) return
     if (status && isComplete(status, options)) {
@@ -200,11 +203,11 @@ function askBalancer(
   })
 }
 
-/** @param isProxyOptional Whether the cluster runs even if another process takes the proxy's port. */
+/** @param proxy If it is optional, the cluster runs even if another process takes its port. */
 function membersOf(
   options: UpOptions,
   unusedPorts: readonly number[],
-  isProxyOptional: boolean,
+  proxy: { readonly isOptional: boolean; readonly hasHttp: boolean },
 ): ChildOptions[] {
   const { data, cip, cport, sport, lbcport, lbsport, memoryLimit, diskReserve } = options
   const { maxConnections, clientMemory, idleTimeout, verbose, socket } = options
@@ -247,11 +250,16 @@ function membersOf(
   if (options.proxy) {
     const limits = argumentsOf({ maxConnections, idleTimeout, clientMemory, verbose })
     const advertised = argumentsOf({ advertiseCip: options.advertiseCip })
-    const args = [...proxyArguments({ ...options, cport: lbcport }), ...limits, ...advertised]
+    const http = proxy.hasHttp ? {} : { hport: 0 }
+    const args = [
+      ...proxyArguments({ ...options, ...http, cport: lbcport }),
+      ...limits,
+      ...advertised,
+    ]
     rest.push({
       name: `proxy-${options.proxy}`,
       args,
-      isOptional: isProxyOptional,
+      isOptional: proxy.isOptional,
       isWatched: true,
     })
   }

@@ -2,13 +2,59 @@
 
 import { BALANCER_PORT } from '../../../src/http/app.ts'
 import { isFreePort } from '../../../src/io/http.ts'
+import { addressText } from '../../../src/io/io.ts'
 import { PORT_STEP, PROXY_PORT } from '../../../src/options/defaults.ts'
 import type { UpOptions } from '../../../src/options/table.ts'
 import { portsOf } from './server-ports.ts'
+import { localHostOf } from './text.ts'
+
+export interface OptionalPorts {
+  /** The flags that replace those of the user. */
+  readonly flags: Pick<UpOptions, 'proxy' | 'lbhport'>
+  readonly hasProxyHttp: boolean
+  readonly pagePort: number | null
+  /** A sentence for each port that another program has. */
+  readonly notes: readonly string[]
+}
 
 /**
- * Call it before the members start. A member whose default port is in use runs without HTTP, and
- * the page on that port may belong to another cluster.
+ * Call it before the members start. They are told to leave a port in use alone, because their own
+ * warnings would name their own flags.
+ */
+export async function chooseOptionalPorts(
+  options: Ports & Pick<UpOptions, 'proxy'>,
+): Promise<OptionalPorts> {
+  const { cip: host, cport, hport } = options
+  const notes: string[] = []
+  const noteIfTaken = async (port: number, effect: string): Promise<boolean> => {
+    if (await isFreePort({ host, port })) return false
+    notes.push(`Note: port ${port} belongs to another program, so ${effect}.`)
+    return true
+  }
+
+  let { proxy, lbhport } = options
+  if (proxy === undefined) {
+    const server = addressText({ host: localHostOf(host), port: cport })
+    const effect = `its clients do not reach this cluster. Point them at ${server}, or choose a port for the proxy with --proxy`
+    if (await mayOfferProxy(options)) proxy = PROXY_PORT
+    else await noteIfTaken(PROXY_PORT, effect)
+  }
+  if (lbhport === undefined && hport !== 0) {
+    const effect = 'the load balancer has no web page. Choose another port with --lbhport'
+    if (await noteIfTaken(BALANCER_PORT, effect)) lbhport = 0
+  }
+  let hasProxyHttp = hport !== 0
+  if (proxy && hasProxyHttp) {
+    const effect = 'the proxy serves no metrics. Choose another port for the proxy with --proxy'
+    hasProxyHttp = !(await noteIfTaken(proxy + PORT_STEP, effect))
+  }
+  const flags = { ...(proxy !== undefined && { proxy }), ...(lbhport !== undefined && { lbhport }) }
+  return { flags, hasProxyHttp, pagePort: await pagePortOf(options), notes }
+}
+
+/**
+ * A member whose default port is in use runs without HTTP, and the page on that port may belong to
+ * another cluster.
  * @returns the load balancer's port, or else the first server's; null if neither is available.
  */
 export async function pagePortOf(

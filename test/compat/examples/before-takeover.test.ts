@@ -16,7 +16,7 @@ test.skipIf(!canRunPages())(
     ])
     const outputs = steps.filter(({ isHidden }) => !isHidden).map(({ output }) => output)
     expect(outputs).toEqual([
-      expect.stringMatching(/^raftcached status: no server runs at \S+:11211: start one /),
+      expect.stringMatching(/^raftcached status: no server runs at \S+:11211, .* serve$/),
       expect.stringMatching(/memcached runs at \S+:11211: .*sudo raftcached takeover$/),
       expect.not.stringContaining('takeover'),
     ])

@@ -54,6 +54,28 @@ describe.skipIf(!canRunPages())('commands without an address', { timeout: 60_000
     expect(outputs).toEqual([expect.stringContaining('127.0.0.1:11211 speaks TLS'), 'STORED'])
   })
 
+  test('name the load balancer if only a server of its cluster runs', async () => {
+    const outputs = await outputsOf([
+      hiddenStep('raftcached addsrv --cport 7002 >log 2>&1 &'),
+      hiddenStep('until nc -z 127.0.0.1 7002; do sleep 0.1; done'),
+      failing('raftcached client get k'),
+      hiddenStep('memcached -u root -l 127.0.0.1 &'),
+      LISTENS,
+      failing('raftcached status'),
+    ])
+    const advice = expect.stringMatching(/no load balancer .* addlb, .* --server 127.0.0.1:7002$/)
+    expect(outputs).toEqual([advice, advice])
+  })
+
+  test('take a host alone for its port 11211', async () => {
+    const outputs = await outputsOf([
+      hiddenStep('raftcached serve --data data -l 127.0.0.2 >log 2>&1 &'),
+      hiddenStep('until nc -z 127.0.0.2 11211; do sleep 0.1; done'),
+      step(`printf 'set k v\\nkeys\\n' | raftcached client --server 127.0.0.2`),
+    ])
+    expect(outputs).toEqual(['STORED\nk'])
+  })
+
   test('do not blame a load balancer for a program that is silent', async () => {
     const outputs = await outputsOf([
       hiddenStep(`node -e "net.createServer((s) => s.resume()).listen(11211, '127.0.0.1')" &`),
@@ -63,3 +85,28 @@ describe.skipIf(!canRunPages())('commands without an address', { timeout: 60_000
     expect(outputs).toEqual([expect.stringContaining('127.0.0.1:11211 was not recognized')])
   })
 })
+
+test.skipIf(!canRunPages())(
+  'raftcached up names each default port that another program has, and its own flag for it',
+  { timeout: 60_000 },
+  async () => {
+    const taking = (port: number) => [
+      hiddenStep(`nc -lk 127.0.0.1 ${port} >/dev/null &`),
+      hiddenStep(`until nc -z 127.0.0.1 ${port}; do sleep 0.1; done`),
+    ]
+    const up = (flags: string) => [
+      hiddenStep(`: >screen; raftcached up --servers 2 ${flags} >screen 2>&1 & UP=$!`),
+      hiddenStep('until grep -q Ctrl-C screen; do sleep 0.1; done; kill $UP; wait $UP'),
+      step(`grep 'another program\\|hport' screen`),
+    ]
+    const outputs = await outputsOf([
+      ...[8000, 11_211, 12_311].flatMap(taking),
+      ...up(''),
+      ...up('--proxy 11311 --lbhport 8100'),
+    ])
+    expect(outputs).toEqual([
+      expect.stringMatching(/^Note: port 11211 .* --proxy\.\nNote: port 8000 .* --lbhport\.$/),
+      expect.stringMatching(/^Note: port 12311 .* --proxy\.$/),
+    ])
+  },
+)

@@ -23,14 +23,15 @@ test('a refused client gets the reason', async () => {
 })
 
 test.each([
-  ['load balancer', 5002, /is it running, .*\(5002 by default\)\?$/],
-  ['server', 7002, /is it running, and is that the right port\?$/],
-  ['server', 11_211, /is it running\? start one with: raftcached serve$/],
-] as const)('an unreachable %s on port %i says what to check', async (whom, port, hint) => {
+  ['load balancer', 'h', 5002, /is it running, .*\(5002 by default\)\?$/],
+  ['server', 'h', 7002, /is it running, and is that the right port\?$/],
+  ['server', 'h', 11_211, /is it running, and does it listen on that address\?$/],
+  ['server', 'localhost', 11_211, /is it running\? start one with: raftcached serve$/],
+] as const)('an unreachable %s at %s:%i says what to check', async (whom, host, port, hint) => {
   const connect = (_: unknown, handler: StreamHandler) => {
     queueMicrotask(() => handler.onClose(new Error('refused')))
     return { write: () => true, destroy() {} } as unknown as Stream
   }
   const io = { timers: new ManualTimers(), network: { connect } } as unknown as Io
-  await expect(ask(io, { host: 'h', port }, 'status', whom, 1_000)).rejects.toThrow(hint)
+  await expect(ask(io, { host, port }, 'status', whom, 1_000)).rejects.toThrow(hint)
 })
