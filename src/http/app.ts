@@ -23,6 +23,7 @@ import { pageOfBalancer, pageOfServer } from './dashboard/routes.ts'
 import { type EventLog, eventRoute } from './events.ts'
 import { type FrontOptions, HttpFront } from './front.ts'
 import { answerReady, LIVE, quorumRoute, ready, readyRoute, statusRoute } from './health.ts'
+import { type KindOf, kindOf } from './key-kinds.ts'
 import { keyListRoute } from './key-list.ts'
 import { keyRoutes, redirects } from './keys.ts'
 import { balancerMetricsText, metricsRoute, metricsText, problemMetricsText } from './metrics.ts'
@@ -171,6 +172,7 @@ export function frontOf(server: Server, parts: ServerParts): FrontParts {
         store: gateway,
         watchers,
         lists: () => gateway.lists,
+        kindOf: (key) => kindOf(gateway.replica, key),
         io,
         status,
         events,
@@ -187,6 +189,7 @@ export interface ServerRoutesOptions extends Pick<ServerParts, 'whyNoKeys'> {
   readonly store: ClientStore
   readonly watchers: Watchers
   readonly lists: () => ItemLists
+  readonly kindOf: KindOf
   readonly io: Pick<Io, 'clock' | 'timers'>
   readonly unixMs: () => number
   readonly status: (call: HttpCall) => Promise<unknown>
@@ -196,10 +199,10 @@ export interface ServerRoutesOptions extends Pick<ServerParts, 'whyNoKeys'> {
 }
 
 export function serverRoutes(options: ServerRoutesOptions): HttpRoute[] {
-  const { store, watchers, lists, io, unixMs, status, events, metrics, whyNoKeys } = options
+  const { store, watchers, lists, kindOf, io, unixMs, status, events, metrics, whyNoKeys } = options
   const ofKeys = [
-    ...keyRoutes({ store, watchers, unixMs, wallMs: () => io.clock.wallMs() }),
-    keyListRoute({ store, lists, ...io }),
+    ...keyRoutes({ store, watchers, kindOf, unixMs, wallMs: () => io.clock.wallMs() }),
+    keyListRoute({ store, lists, kindOf, ...io }),
     watchRoute(watchers, io.timers),
   ]
   return [

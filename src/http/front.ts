@@ -42,7 +42,8 @@ const DRAIN_STEP_MS = 50
 /** Keeps browsers from caching a reply or interpreting it as another content type. */
 const COMMON: Headers = ['X-Content-Type-Options', 'nosniff', 'Cache-Control', 'no-store']
 const ALLOWED_HEADERS = 'Authorization, Content-Type, If-Match, If-None-Match, Raftcached-Flags'
-const EXPOSED_HEADERS = 'ETag, Expires, Raftcached-Flags, Raftcached-Next, Raftcached-TTL'
+const EXPOSED_HEADERS =
+  'ETag, Expires, Raftcached-Flags, Raftcached-Kind, Raftcached-Next, Raftcached-TTL'
 const ORIGIN_AGE_S = '600'
 const BROKEN: Readonly<Record<BrokenHow, string>> = {
   invalid: 'the request is not valid HTTP/1.1',

@@ -12,6 +12,7 @@ import type { ClientStore } from '../server/service/client-store.ts'
 import type { ItemLists } from '../server/service/dump-reply.ts'
 import type { ListedItem, ListedPart } from '../server/shards/routing/lists.ts'
 import type { HttpCall } from './call.ts'
+import type { KindOf } from './key-kinds.ts'
 import { KEYS_PATH, keyReference } from './key-paths.ts'
 import { KEY_LIST_PATH } from './keys.ts'
 import { decodePath, type HttpRoute } from './routes.ts'
@@ -27,6 +28,7 @@ const PAGE_MS = 1_000
 export interface KeyListOptions {
   readonly store: ClientStore
   readonly lists: () => ItemLists
+  readonly kindOf: KindOf
   readonly clock: Clock
   readonly timers: Timers
 }
@@ -105,7 +107,7 @@ function takePart(
   options: KeyListOptions,
 ): void {
   if (call.isGone) return
-  const { clock, timers } = options
+  const { clock, timers, kindOf } = options
   const { prefix, limit, lines } = page
   if (typeof part === 'string') return call.fail('notRead', part)
   const own = call.user?.prefix ?? ''
@@ -114,7 +116,7 @@ function takePart(
     if (!key.startsWith(own)) continue
     lastOwn = key
     if (!key.startsWith(prefix)) continue
-    lines.push(page.isText ? keyReference(key) : describe(key, item, lists))
+    lines.push(page.isText ? keyReference(key) : describe(key, item, lists, kindOf))
     if (lines.length === limit) return answer(call, page, key)
   }
   if (part.last === null) return answer(call, page, null)
@@ -136,7 +138,12 @@ function answer(call: HttpCall, { isText, lines }: Page, last: string | null): v
   call.reply(200, ['Content-Type', 'text/plain; charset=utf-8', ...more], body)
 }
 
-function describe(key: string, item: ListedItem, { logTimeAheadMs }: ItemLists): string {
+function describe(
+  key: string,
+  item: ListedItem,
+  { logTimeAheadMs }: ItemLists,
+  kindOf: KindOf,
+): string {
   const { value, flags, casUnique, expiresAtMs } = item
   return JSON.stringify({
     key: keyAsText(key),
@@ -145,6 +152,7 @@ function describe(key: string, item: ListedItem, { logTimeAheadMs }: ItemLists):
     flags,
     etag: `"${casUnique}"`,
     expiresAtMs: expiresAtMs === 0 ? null : expiresAtMs - logTimeAheadMs,
+    kind: kindOf(key),
   })
 }
 

@@ -30,11 +30,13 @@ import {
   type Preconditions,
   parseTags,
 } from './conditions.ts'
+import type { KindOf } from './key-kinds.ts'
 import { hasDotSegment, KEYS_PATH, keyReference, splitTarget, WATCH_PATH } from './key-paths.ts'
 import type { HttpRoute } from './routes.ts'
 import type { Watchers } from './watchers.ts'
 
 const FLAGS_HEADER = 'Raftcached-Flags'
+const KIND_HEADER = 'Raftcached-Kind'
 const TTL_HEADER = 'Raftcached-TTL'
 const TTL_S_MAX = 10_000_000_000
 const WAIT_S_MAX = 300
@@ -55,6 +57,7 @@ const ATTEMPTS_MAX = 10
 export interface KeyRoutesOptions {
   readonly store: ClientStore
   readonly watchers: Watchers
+  readonly kindOf: KindOf
   /** This machine's clock. */
   readonly wallMs: () => number
   /** The cluster's clock, against which expiry times are interpreted. */
@@ -118,12 +121,14 @@ type CommandFor = (condition: Precondition) => readonly Buffer[]
 class Keys {
   readonly #store: ClientStore
   readonly #watchers: Watchers
+  readonly #kindOf: KindOf
   readonly #wallMs: () => number
   readonly #unixMs: () => number
 
-  constructor({ store, watchers, wallMs, unixMs }: KeyRoutesOptions) {
+  constructor({ store, watchers, kindOf, wallMs, unixMs }: KeyRoutesOptions) {
     this.#store = store
     this.#watchers = watchers
+    this.#kindOf = kindOf
     this.#wallMs = wallMs
     this.#unixMs = unixMs
   }
@@ -197,7 +202,13 @@ class Keys {
     if (leftS >= 0) headers.push('Expires', httpDate(this.#unixMs() + 1000 * leftS))
     if (failed === 'noneMatch') return call.reply(304, headers)
     const value = isLarge(item.value.length) ? item.value : call.join([item.value])
-    call.reply(200, [...BYTES, ...headers, FLAGS_HEADER, String(item.flags)], value)
+    headers.push(FLAGS_HEADER, String(item.flags), ...this.#kindHeader(call))
+    call.reply(200, [...BYTES, ...headers], value)
+  }
+
+  #kindHeader({ parameter: key }: HttpCall): Headers {
+    const kind = this.#kindOf(key)
+    return kind === null ? [] : [KIND_HEADER, kind]
   }
 
   put(call: HttpCall): void {
@@ -315,12 +326,13 @@ class Keys {
     const fail = ({ code, message }: ReplyError) => call.fail(code, message)
     const command = Loan.join(parts)
     writeKey(this.#store, call, command.bytes, fail, ({ reply: line, item, index }) => {
-      const unique = item?.casUnique ?? index
+      const tag = `"${item?.casUnique ?? index}"`
       const isConflict = line === 'EXISTS' || line === 'NOT_FOUND' || line === 'NOT_STORED'
       const isJoin = call.request.method === 'POST'
       if (isJoin && line === 'NOT_STORED' && item) call.fail('tooLarge', TOO_LONG)
       else if (isConflict && onConflict) onConflict()
-      else answerApplied(call, line, `"${unique}"`, condition)
+      else if (line === 'STORED') call.reply(204, ['ETag', tag, ...this.#kindHeader(call)])
+      else answerApplied(call, line, tag, condition)
     })
     command.release()
   }
@@ -334,8 +346,6 @@ export function removeOldValue(store: ClientStore, call: HttpCall, done: () => v
 function answerApplied(call: HttpCall, line: string, tag: string, condition: Precondition): void {
   const isBare = 'kind' in condition && condition.kind === 'none'
   switch (line) {
-    case 'STORED':
-      return call.reply(204, ['ETag', tag])
     case 'DELETED':
     case 'TOUCHED':
       return call.reply(204)

@@ -1,11 +1,23 @@
 /** Reads and changes one key through the public HTTP API. Does not touch the DOM. */
 import { effectOf, type HttpReply, messageOf } from './replies.ts'
+import type { KeyKind } from './snapshot.ts'
 import type { Sources } from './sources.ts'
 import { areSame, type Bytes } from './values.ts'
 import { sentence } from './words.ts'
 
 export const KEYS_PATH = '/v1/keys/'
 export const LOCAL_NOTE = 'No leader confirmed this: it may be out of date.'
+export const GONE_NOTE =
+  'The key no longer exists: it has expired, or was deleted, flushed or evicted.'
+
+export const KEY_KINDS = {
+  kept: { name: 'kept', note: 'It is kept on disk, and survives a restart or a crash.' },
+  cached: { name: 'cached', note: 'It is not kept, so it may be evicted or flushed.' },
+  volatile: {
+    name: 'memory only',
+    note: 'It is not kept: it is in memory only, may be evicted, and is lost when the server stops.',
+  },
+} as const
 
 type Asker = Pick<Sources, 'request'>
 
@@ -22,6 +34,8 @@ export interface PageItem {
   readonly expiresAtMs: number | null
   /** The seconds left when it was read; -1 for no expiry. */
   readonly leftS: number
+  /** null if the server does not say. */
+  readonly kind: KeyKind | null
   readonly isLocal: boolean
 }
 
@@ -61,7 +75,7 @@ export async function readItem(asker: Asker, listed: string): Promise<PageItem |
 }
 
 function itemOf(path: string, reply: HttpReply & { isLocal: boolean }): PageItem | string {
-  if (reply.status !== 200) return sentence(messageOf(reply))
+  if (reply.status !== 200) return reasonIn(reply)
   const { headers, body: value, isLocal } = reply
   return {
     path,
@@ -71,7 +85,12 @@ function itemOf(path: string, reply: HttpReply & { isLocal: boolean }): PageItem
     flags: headers.get('raftcached-flags') ?? '0',
     expiresAtMs: expiryIn(headers),
     leftS: Number(headers.get('raftcached-ttl')),
+    kind: kindIn(headers),
   }
+}
+
+export function kindIn(headers: Headers): KeyKind | null {
+  return headers.get('raftcached-kind') as KeyKind | null
 }
 
 export function expiryIn(headers: Headers): number | null {
@@ -107,9 +126,10 @@ export async function saveItem(
   const reply = await asker.request(target, { method: 'PUT', headers, body: value })
   const outcome = effectOf(reply)
   if (outcome === 'done') {
-    const stored = { ...before, value, etag: reply.headers.get('etag') ?? '' }
+    const etag = reply.headers.get('etag') ?? ''
+    const stored = { ...before, value, etag, kind: kindIn(reply.headers) }
     const now = ttlS === null ? stored : await withNewTtl(asker, stored, ttlS, clock)
-    return { outcome, text: 'It is on the disks of a majority.', now }
+    return { ...resultOf(reply), now }
   }
   const why = reasonIn(reply)
   if (outcome === 'unknown') return notKnown(why)
@@ -181,10 +201,13 @@ async function withNewTtl(
 
 function resultOf(reply: HttpReply): Saved {
   const outcome = effectOf(reply)
-  return { outcome, text: outcome === 'done' ? '' : reasonIn(reply) }
+  if (outcome !== 'done') return { outcome, text: reasonIn(reply) }
+  const kind = kindIn(reply.headers)
+  return { outcome, text: kind ? KEY_KINDS[kind].note : '' }
 }
 
 function reasonIn(reply: HttpReply): string {
+  if (reply.status === 404) return GONE_NOTE
   return sentence(messageOf(reply).replace(/^(not stored|outcome unknown): /, ''))
 }
 

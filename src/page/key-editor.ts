@@ -2,6 +2,8 @@
 import { byId, draw, onSubmit, show } from './dom.ts'
 import {
   deleteItem,
+  GONE_NOTE,
+  KEY_KINDS,
   LOCAL_NOTE,
   type PageItem,
   readItem,
@@ -25,8 +27,8 @@ const CHANGING = ['save', 'delete', 'ttl-field']
 interface Key {
   readonly name: string
   readonly path: string
-  /** Called whenever the item is read or saved. */
-  readonly onItem: (item: PageItem) => void
+  /** Called whenever the item is read or saved; with null if it turns out to be gone. */
+  readonly onItem: (item: PageItem | null) => void
   readonly onDeleted: () => void
 }
 
@@ -85,6 +87,7 @@ export class KeyEditor {
     if (!this.#dialog.open) this.#dialog.showModal()
     const item = await readItem(this.#sources, key.path)
     if (this.#key !== key) return
+    if (item === GONE_NOTE) key.onItem(null)
     if (typeof item === 'string') return draw('outcome', `Not read. ${item}`)
     draw('outcome', item.isLocal && LOCAL_NOTE)
     this.#take(item)
@@ -99,7 +102,7 @@ export class KeyEditor {
   }
 
   #take(item: PageItem): void {
-    const { value, etag, flags, expiresAtMs } = item
+    const { value, etag, flags, expiresAtMs, kind } = item
     const ttlS = ttlOf(item)
     this.#item = item
     if (!this.#isTtlTyped) this.#ttlField.value = ttlS === 0 ? '' : String(ttlS)
@@ -112,6 +115,7 @@ export class KeyEditor {
           : `${timeText(expiresAtMs, expiresAtMs - 1_000 * ttlS)}, in ${spanText(1_000 * ttlS)}`,
       Version: etag.replaceAll('"', ''),
       Flags: flags,
+      ...(kind && { Kind: KEY_KINDS[kind].name }),
     }
     draw(
       'facts',
@@ -161,6 +165,7 @@ export class KeyEditor {
     )
     this.#isSaving = false
     if (this.#key !== key) return
+    if (text === GONE_NOTE) key?.onItem(null)
     const doubt =
       outcome === 'never' && this.#isInDoubt && ' The outcome of the previous save is unknown.'
     if (outcome !== 'never') this.#isInDoubt = outcome === 'unknown'
@@ -214,6 +219,7 @@ export class KeyEditor {
     const result = await request(this.#item)
     this.#isSaving = false
     if (this.#key !== key) return null
+    if (result.text === GONE_NOTE) key?.onItem(null)
     const title = { ...OUTCOMES, done, never }[result.outcome]
     draw('outcome', tag('strong', { class: result.outcome }, title), ' ', result.text)
     return result

@@ -1,9 +1,19 @@
 /** Finds keys by prefix, a page at a time. */
 import { byId, draw, onButton, onSubmit, show } from './dom.ts'
-import { expiryIn, KEYS_PATH, keyPath, LOCAL_NOTE, type PageItem, read } from './items.ts'
+import {
+  expiryIn,
+  KEY_KINDS,
+  KEYS_PATH,
+  keyPath,
+  kindIn,
+  LOCAL_NOTE,
+  type PageItem,
+  read,
+} from './items.ts'
 import { KeyEditor } from './key-editor.ts'
 import { setUpNewKey } from './new-key.ts'
 import { jsonOf, messageOf } from './replies.ts'
+import type { KeyKind } from './snapshot.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
 import type { ClusterPoller } from './watch.ts'
@@ -18,21 +28,21 @@ interface Listed {
   readonly key: string | null
   readonly path: string
   readonly size: number
-  readonly etag: string
   readonly expiresAtMs: number | null
+  readonly kind: KeyKind | null
+  readonly isGone?: boolean
 }
 
 async function lookUp(sources: Sources, key: string): Promise<Listed | null> {
   const path = keyPath(encodeURIComponent(key))
   const { status, headers } = await sources.request(path, { method: 'HEAD' })
-  const etag = headers.get('etag')
-  if (status !== 200 || etag === null) return null
+  if (status !== 200) return null
   return {
     key,
     path,
-    etag,
     size: Number(headers.get('content-length')),
     expiresAtMs: expiryIn(headers),
+    kind: kindIn(headers),
   }
 }
 
@@ -60,14 +70,16 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
 
   const drawKeys = () => {
     const rows = page.keys.map((listed) => {
-      const { path, size, etag, expiresAtMs } = listed
+      const { path, size, expiresAtMs, kind, isGone } = listed
       const expiry = expiresAtMs === null ? 'never' : timeText(expiresAtMs, watch.nowMs)
       const button = tag(
         'button',
         { type: 'button', class: 'link', 'data-path': path },
         nameOf(listed),
       )
-      const cells = [countText(size), expiry, etag.replaceAll('"', '')]
+      const cells = isGone
+        ? ['–', '–', 'gone']
+        : [countText(size), expiry, kind ? KEY_KINDS[kind].name : '–']
       return tag(
         'tr',
         { 'data-key': path },
@@ -117,9 +129,14 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
   byId('more').addEventListener('click', () => page === drawn && find(page.prefix, page.next))
   onButton('data-path', (path) => {
     const listed = page.keys.find((key) => key.path === path)
-    const onItem = ({ value, etag, expiresAtMs }: PageItem) => {
+    const onItem = (item: PageItem | null) => {
+      const facts = item && {
+        size: item.value.length,
+        expiresAtMs: item.expiresAtMs,
+        kind: item.kind,
+      }
       page.keys = page.keys.map((key) =>
-        key.path === path ? { ...key, size: value.length, etag, expiresAtMs } : key,
+        key.path === path ? { ...key, ...facts, isGone: !item } : key,
       )
       drawKeys()
     }
@@ -132,9 +149,10 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
     }
     void editor.open({ name, path, onItem, onDeleted })
   })
-  setUpNewKey(sources, watch, (key) => {
+  setUpNewKey(sources, watch, async (key, note) => {
     byId<HTMLInputElement>('prefix').value = key
-    void find(key, null)
+    await find(key, null)
+    if (page.prefix === key) draw('key-note', `Created ${key}. ${note}`)
   })
   return () => {
     editor.closeIfUnchanged()

@@ -10,7 +10,7 @@ const OUTCOMES = { done: 'Created.', never: 'Not created.', unknown: 'Outcome un
 export function setUpNewKey(
   sources: Sources,
   watch: ClusterPoller,
-  onCreated: (key: string) => void,
+  onCreated: (key: string, note: string) => void,
 ): void {
   const dialog = byId<HTMLDialogElement>('new')
   const name = byId<HTMLInputElement>('new-name')
@@ -35,6 +35,6 @@ export function setUpNewKey(
     if (outcome !== 'done') return dialog.open || dialog.showModal()
     byId<HTMLFormElement>('new-form').reset()
     dialog.close()
-    onCreated(key)
+    onCreated(key, text)
   })
 }

@@ -69,6 +69,9 @@ export interface PagePermissions {
   readonly prefix: string
 }
 
+/** `cached` and `volatile` keys may be evicted, and a `volatile` key is in memory only. */
+export type KeyKind = 'kept' | 'cached' | 'volatile'
+
 export type Tone = 'well' | 'warn' | 'down'
 
 export interface HealthSummary {

@@ -133,7 +133,9 @@ describe('with users', () => {
   test('markup in a key and its value stays text', async () => {
     await openKey(page, '<img ', KEY)
     await expectText(page, '#item-title').toBe(KEY)
-    await expectText(page, '#facts').toMatch(/^Size73 bytesExpires.*, in \d+ minVersion\d+Flags7$/)
+    await expectText(page, '#facts').toMatch(
+      /^Size73 bytesExpires.*, in \d+ minVersion\d+Flags7Kindkept$/,
+    )
     expect(await value().inputValue()).toBe(VALUE)
     await page.getByRole('radio', { name: 'Text' }).press('ArrowRight')
     expect(await value().inputValue()).toContain('\n  "id": 12345678901234567890\n')

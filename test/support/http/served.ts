@@ -100,6 +100,7 @@ export class Served {
         store,
         watchers: STOPPED_WATCHERS,
         lists: () => store.lists,
+        kindOf: () => 'kept',
         status: async () => STATUS,
         events,
         metrics: () => '',

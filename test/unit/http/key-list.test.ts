@@ -90,7 +90,15 @@ test('the fields of a listed key, and keys that are not text', async () => {
   const { headers } = await served.ask('PUT', `${path}?ttl=60`, { body: 'abc' })
   const { body } = await served.ask('GET', '/v1/keys?prefix=odd%FF')
   expect(JSON.parse(body).keys).toEqual([
-    { key: null, path, size: 3, flags: 0, etag: headers.etag, expiresAtMs: expect.any(Number) },
+    {
+      key: null,
+      path,
+      size: 3,
+      flags: 0,
+      etag: headers.etag,
+      expiresAtMs: expect.any(Number),
+      kind: 'kept',
+    },
   ])
   expect((await served.ask('GET', JSON.parse(body).keys[0].path)).body).toBe('abc')
 })

@@ -33,6 +33,7 @@ const routes = serverRoutes({
   store,
   watchers: STOPPED_WATCHERS,
   lists: () => store.lists,
+  kindOf: () => null,
   io,
   events,
   unixMs: () => 0,

@@ -132,6 +132,7 @@ describe('a save', () => {
     flags: '0',
     expiresAtMs: null,
     leftS: -1,
+    kind: null,
     isLocal: false,
   }
   const found = { status: 200, headers: new Headers({ etag: item.etag }), body: item.value }

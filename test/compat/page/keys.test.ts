@@ -1,0 +1,98 @@
+/** The keys and the usage on the web page of a single server, at a desktop's and a phone's width. */
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
+import { TestStandalone } from '../../support/standalone.ts'
+import { logIn, startBrowser } from './stage.ts'
+import { expectText, openKey, openTab, press } from './tab.ts'
+
+const SLOW = { timeout: 120_000 }
+
+const complaints: string[] = []
+let browser: Browser
+let served: TestStandalone
+let page: Page
+
+/** Starts a server with one administrator, and logs in on its page. */
+async function visit(...flags: string[]): Promise<void> {
+  served = await TestStandalone.prepare()
+  setPassword('x')
+  await served.start('--auth-file', join(served.directory, 'users'), '--keep', 'kept:', ...flags)
+  page = await openTab(browser, complaints)
+  await page.goto(`http://127.0.0.1:${served.port + 1}`)
+  await logIn(page, 'anna', 'x')
+  await expectText(page, '#who').toContain('anna')
+}
+
+function setPassword(password: string): void {
+  writeFileSync(join(served.directory, 'users'), `anna:${password}\n`, { mode: 0o600 })
+}
+
+/** Sends a request past the page. */
+async function ask(method: string, path: string, body: string | null = null): Promise<Response> {
+  const headers = { authorization: `Basic ${btoa('anna:x')}` }
+  const reply = await fetch(`http://127.0.0.1:${served.port + 1}${path}`, { method, headers, body })
+  expect(reply.ok).toBe(true)
+  return reply
+}
+
+async function store(...keys: string[]): Promise<void> {
+  for (const key of keys) await ask('PUT', `/v1/keys/${encodeURIComponent(key)}?ttl=200000`, 'v')
+}
+
+async function find(prefix: string): Promise<void> {
+  await page.fill('#prefix', prefix)
+  await page.keyboard.press('Enter')
+  await expectText(page, '#key-note').toMatch(/^\d+ key/)
+}
+
+async function create(key: string): Promise<void> {
+  await press(page, 'New key…')
+  await page.getByLabel('Name').fill(key)
+  await press(page, 'Create')
+}
+
+beforeAll(async () => {
+  browser = await startBrowser()
+}, SLOW.timeout)
+afterAll(() => browser.close())
+afterEach(async () => {
+  await page.close()
+  await served.stop()
+  expect(complaints.splice(0)).toEqual([])
+})
+
+test.each([
+  ['kept:1', ['--volatile-cache'], 'kept', /It is kept on disk/],
+  ['page:1', ['--volatile-cache'], 'memory only', /It is not kept: it is in memory only/],
+  ['page:1', [], 'cached', /It is not kept, so it may be evicted/],
+])('the list and the editor say that %s with %j is %s', SLOW, async (key, flags, kind, note) => {
+  await visit(...flags)
+  await create(key)
+  await expectText(page, '#key-note').toMatch(note)
+  await expectText(page, '#key-rows td:last-child').toBe(kind)
+  await find('')
+  await expectText(page, '#key-rows td:last-child').toBe(kind)
+  await press(page, key)
+  await expectText(page, '#facts').toContain(`Kind${kind}`)
+  await page.fill('#value', 'new')
+  await press(page, 'Save')
+  await expectText(page, '#outcome').toMatch(note)
+})
+
+test('a key that has vanished since the search is shown as gone', SLOW, async () => {
+  await visit()
+  const kinds = () => expectText(page, '#key-rows td:last-child')
+  for (const button of ['Save', 'Set TTL', 'Read again']) {
+    await store('a')
+    await openKey(page, '', 'a')
+    await kinds().toBe('cached')
+    await ask('DELETE', '/v1/keys/a')
+    await press(page, button)
+    await expectText(page, '#outcome').toContain('The key no longer exists: it has expired, or')
+    await kinds().toBe('gone')
+    await press(page, 'Close')
+  }
+})
