@@ -96,3 +96,21 @@ test('a key that has vanished since the search is shown as gone', SLOW, async ()
     await press(page, 'Close')
   }
 })
+
+test.each([320, 390, 1000, 1280])(
+  'at a width of %i pixels, long keys are legible and their figures stay in view',
+  SLOW,
+  async (width) => {
+    await visit('--volatile-cache')
+    await page.setViewportSize({ width, height: 720 })
+    await store(`page:${'view.'.repeat(40)}`)
+    await find('')
+    await press(page, 'Measure')
+    await expectText(page, '#usage-tables').toContain('view.view.view')
+    const tooWide = `[...document.querySelectorAll('html, .card, .scrolls')]
+      .filter((each) => each.scrollWidth > each.clientWidth).map((each) => each.id)`
+    expect.soft(await page.evaluate(tooWide)).toEqual([])
+    // About 24 characters.
+    expect((await page.locator('#key-rows button').boundingBox())?.width).toBeGreaterThan(200)
+  },
+)
