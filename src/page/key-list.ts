@@ -11,6 +11,7 @@ import {
   read,
 } from './items.ts'
 import { KeyEditor } from './key-editor.ts'
+import { decodeListedKey, keyLabel } from './key-names.ts'
 import { setUpNewKey } from './new-key.ts'
 import { jsonOf, messageOf } from './replies.ts'
 import type { KeyKind } from './snapshot.ts'
@@ -46,16 +47,8 @@ async function lookUp(sources: Sources, key: string): Promise<Listed | null> {
   }
 }
 
-/** Encodes a key with invisible characters, which would otherwise look like another key. */
-function nameOf({ key, path }: Listed): string {
-  return key === null || /[\p{Cc}\p{Cf}]|^\s|\s$/u.test(key)
-    ? `${path.slice(KEYS_PATH.length)} (encoded)`
-    : key
-}
-
-/** The path does not identify a key: servers and browsers encode different characters. */
-function idOf({ key, path }: Listed): string {
-  return key === null ? path : `=${key}`
+function keyOf({ key, path }: Listed): string {
+  return key ?? decodeListedKey(path.slice(KEYS_PATH.length))
 }
 
 /** @returns a function that clears the results. */
@@ -66,7 +59,7 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
   let drawn = page
   /** The keys on all pages of this search. The scan reaches an exact match a second time. */
   const seen = new Set<string>()
-  const isNew = (listed: Listed) => !seen.has(idOf(listed)) && !!seen.add(idOf(listed))
+  const isNew = (listed: Listed) => !seen.has(keyOf(listed)) && !!seen.add(keyOf(listed))
 
   const drawKeys = () => {
     const rows = page.keys.map((listed) => {
@@ -75,7 +68,7 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
       const button = tag(
         'button',
         { type: 'button', class: 'link', 'data-path': path },
-        nameOf(listed),
+        keyLabel(keyOf(listed)),
       )
       const cells = isGone
         ? ['–', '–', 'gone']
@@ -118,7 +111,9 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
       note = `${counted(own.keys.length, after ? 'more key' : 'key')}${rest}. ${reply.isLocal ? LOCAL_NOTE : ''}`
       if (part.next === null) break
     }
-    own.keys.sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }))
+    own.keys.sort((a, b) =>
+      keyLabel(keyOf(a)).localeCompare(keyLabel(keyOf(b)), 'en', { numeric: true }),
+    )
     drawKeys()
     drawn = own
     draw('key-note', note)
@@ -141,7 +136,7 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
       drawKeys()
     }
     if (!listed) return
-    const name = nameOf(listed)
+    const name = keyLabel(keyOf(listed))
     const onDeleted = () => {
       page.keys = page.keys.filter((key) => key.path !== path)
       drawKeys()
@@ -152,7 +147,7 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
   setUpNewKey(sources, watch, async (key, note) => {
     byId<HTMLInputElement>('prefix').value = key
     await find(key, null)
-    if (page.prefix === key) draw('key-note', `Created ${key}. ${note}`)
+    if (page.prefix === key) draw('key-note', `Created ${keyLabel(key)}. ${note}`)
   })
   return () => {
     editor.closeIfUnchanged()

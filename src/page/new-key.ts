@@ -1,6 +1,7 @@
 /** The dialog that creates a key. It never replaces an existing one. */
 import { byId, draw, onSubmit } from './dom.ts'
 import { createItem, keyPath } from './items.ts'
+import { whyNoName } from './key-names.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
 import type { ClusterPoller } from './watch.ts'
@@ -14,6 +15,8 @@ export function setUpNewKey(
 ): void {
   const dialog = byId<HTMLDialogElement>('new')
   const name = byId<HTMLInputElement>('new-name')
+  const say = (outcome: keyof typeof OUTCOMES, text: string) =>
+    draw('new-outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text)
   let isCreating = false
   byId('new-key').addEventListener('click', () => {
     name.value ||= watch.snapshot?.access.prefix ?? ''
@@ -23,15 +26,17 @@ export function setUpNewKey(
   byId('new-cancel').addEventListener('click', () => dialog.close())
   onSubmit('new-form', async () => {
     if (isCreating) return
+    const key = name.value
+    const whyNot = whyNoName(key)
+    if (whyNot !== null) return say('never', whyNot)
     isCreating = true
     draw('new-outcome', 'Creating…')
-    const key = name.value
     const value = new TextEncoder().encode(byId<HTMLTextAreaElement>('new-value').value)
     const ttlS = Number(byId<HTMLInputElement>('new-ttl').value)
     const path = keyPath(encodeURIComponent(key))
     const { outcome, text } = await createItem(sources, path, new Uint8Array(value), ttlS)
     isCreating = false
-    draw('new-outcome', tag('strong', { class: outcome }, OUTCOMES[outcome]), ' ', text)
+    say(outcome, text)
     if (outcome !== 'done') return dialog.open || dialog.showModal()
     byId<HTMLFormElement>('new-form').reset()
     dialog.close()

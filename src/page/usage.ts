@@ -1,5 +1,6 @@
 /** Shows what is stored by key prefix, on request: the leaders examine many items for it. */
 import { byId, draw } from './dom.ts'
+import { keyLabel } from './key-names.ts'
 import { jsonOf, messageOf } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { type Tree, tag } from './tree.ts'
@@ -63,7 +64,7 @@ function tableOf([first = '', ...titles]: readonly string[], rows: readonly stri
   const head = titles.map((title) => tag('th', { scope: 'col', class: 'number' }, title))
   const body = rows.map(([name = '', ...cells]) => {
     const numbers = cells.map((text) => tag('td', { class: 'number' }, text))
-    return tag('tr', {}, tag('th', { scope: 'row' }, name), numbers)
+    return tag('tr', {}, tag('th', { scope: 'row' }, keyLabel(name)), numbers)
   })
   return tag(
     'table',

@@ -206,8 +206,9 @@ describe('with users', () => {
   })
 
   test('a key is created, but an existing one is not replaced', async () => {
+    await stage.ask('/v1/keys/taken', { method: 'PUT', body: 'theirs' })
     await press(page, 'New key…')
-    await page.getByLabel('Name').fill(KEY)
+    await page.getByLabel('Name').fill('taken')
     await page.getByLabel('Initial value').fill('frais é')
     await page.getByLabel('Expires after').fill('900')
     await press(page, 'Create')

@@ -114,3 +114,35 @@ test.each([320, 390, 1000, 1280])(
     expect((await page.locator('#key-rows button').boundingBox())?.width).toBeGreaterThan(200)
   },
 )
+
+test('a new key may not have a name that the client refuses', SLOW, async () => {
+  await visit()
+  for (const [name, why] of [
+    ['two words', /^Not created\. .* a space/],
+    ['bell\x07', /^Not created\. .* a control character/],
+    ['é'.repeat(126), /^Not created\. The name has 252 bytes/],
+  ] as const) {
+    await create(name)
+    await expectText(page, '#new-outcome').toMatch(why)
+    await press(page, 'Cancel')
+  }
+  await find('')
+  await expectText(page, '#key-note').toMatch(/^0 keys/)
+})
+
+test('only the invisible characters of a Persian key are encoded', SLOW, async () => {
+  await visit()
+  const withJoiner = 'کتاب\u200cها'
+  await store(withJoiner, 'سلام\u200f', 'a\u200cb%')
+  await ask('PUT', `/v1/keys/${encodeURIComponent('خانه')}%D8`, 'cut short')
+  const names = [
+    withJoiner,
+    'سلام%E2%80%8F (encoded)',
+    'a%E2%80%8Cb%25 (encoded)',
+    'خانه%D8 (encoded)',
+  ]
+  await find('')
+  expect((await page.locator('#key-rows th').allTextContents()).sort()).toEqual(names.toSorted())
+  await press(page, 'Measure')
+  for (const name of names) await expectText(page, '#usage-tables').toContain(name)
+})

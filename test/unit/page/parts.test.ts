@@ -1,8 +1,12 @@
 /** The decision logic of the web page, without a browser. */
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { keyString } from '../../../src/client/key-strings.ts'
+import { isLibraryKey } from '../../../src/client/requests.ts'
+import { encodePath } from '../../../src/http/routes.ts'
 import { merged } from '../../../src/page/history.ts'
 import { readItem, saveItem } from '../../../src/page/items.ts'
+import { decodeListedKey, whyNoName } from '../../../src/page/key-names.ts'
 import { effectOf, type HttpReply, NO_REPLY, NO_SERVER } from '../../../src/page/replies.ts'
 import type { LeadershipPeriod, PageSnapshot } from '../../../src/page/snapshot.ts'
 import { type Question, Sources } from '../../../src/page/sources.ts'
@@ -191,6 +195,26 @@ test.each([
   if (typeof item === 'string') throw new Error(item)
   await saveItem({ request }, item, item.value, ttlS, { nowMs: 3_600_000 })
   expect(puts).toEqual([`/v1/keys/${saved}`])
+})
+
+describe('key names', () => {
+  test('a new key may have exactly the names that the client accepts', () => {
+    const characters = Array.from({ length: 300 }, (_, code) => String.fromCharCode(code))
+    const long = ['a'.repeat(250), 'a'.repeat(251), 'é'.repeat(125), `a${'é'.repeat(125)}`]
+    const names = [...characters, ...long, '😀', '\ud83d', 'a\u200cb']
+    expect(names.filter((name) => whyNoName(name) === null)).toEqual(names.filter(isLibraryKey))
+  })
+
+  test('a listed path is decoded to the key of the library, which the usage shows', () => {
+    const unit = fc.constantFrom(...'a%\x80\x9f\xa0\xbf\xc0\xc3\xe0\xed\xf0\xf4\xff')
+    fc.assert(
+      fc.property(
+        fc.string({ unit }),
+        (key) => decodeListedKey(encodePath(key)) === keyString(key),
+      ),
+      { numRuns: 1_000 },
+    )
+  })
 })
 
 describe('history', () => {
