@@ -17,6 +17,11 @@ export function show(id: string, isShown: boolean): void {
   byId(id).hidden = !isShown
 }
 
+/** For new contents, whose beginning the user would otherwise miss. It must be visible. */
+export function rewind(id: string): void {
+  byId(id).scrollTop = 0
+}
+
 export function onSubmit(id: string, handle: () => void): void {
   byId(id).addEventListener('submit', (event) => {
     event.preventDefault()

@@ -1,5 +1,5 @@
 /** The dialog that shows, changes and deletes a key. Edits are never discarded without confirmation. */
-import { byId, draw, onSubmit, show } from './dom.ts'
+import { byId, draw, onSubmit, rewind, show } from './dom.ts'
 import {
   deleteItem,
   GONE_NOTE,
@@ -94,6 +94,7 @@ export class KeyEditor {
     this.#typed = item.value
     this.#showAs(formFor(item))
     show('item-body', true)
+    rewind('value')
   }
 
   /** Called when the login ends. Unsaved edits stay visible, so that they can be copied. */

@@ -1,5 +1,5 @@
 /** Finds keys by prefix, a page at a time. */
-import { byId, draw, onButton, onSubmit, show } from './dom.ts'
+import { byId, draw, onButton, onSubmit, rewind, show } from './dom.ts'
 import {
   expiryIn,
   KEY_KINDS,
@@ -34,6 +34,14 @@ interface Listed {
   readonly isGone?: boolean
 }
 
+interface KeyPage {
+  readonly prefix: string
+  /** The cursor at which each page after the first begins, up to this page. */
+  readonly cursors: readonly string[]
+  keys: Listed[]
+  next: string | null
+}
+
 async function lookUp(sources: Sources, key: string): Promise<Listed | null> {
   const path = keyPath(encodeURIComponent(key))
   const { status, headers } = await sources.request(path, { method: 'HEAD' })
@@ -54,12 +62,11 @@ function keyOf({ key, path }: Listed): string {
 /** @returns a function that clears the results. */
 export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
   const editor = new KeyEditor(sources, watch)
-  let page = { prefix: '', keys: [] as Listed[], next: null as string | null }
+  let page: KeyPage = { prefix: '', cursors: [], keys: [], next: null }
   /** The last completed search. The next page may start only after keys that were shown. */
   let drawn = page
-  /** The keys on all pages of this search. The scan reaches an exact match a second time. */
-  const seen = new Set<string>()
-  const isNew = (listed: Listed) => !seen.has(keyOf(listed)) && !!seen.add(keyOf(listed))
+  /** The exact match on the first page, which the scan reaches a second time. */
+  let exact: Listed | null = null
 
   const drawKeys = () => {
     const rows = page.keys.map((listed) => {
@@ -84,15 +91,16 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
     show('key-table', rows.length > 0)
   }
 
-  const find = async (prefix: string, after: string | null) => {
-    const own: typeof page = { prefix, keys: [], next: after }
+  const find = async (prefix: string, cursors: readonly string[] = []) => {
+    const after = cursors.at(-1) ?? null
+    const own: KeyPage = { prefix, cursors, keys: [], next: after }
     page = own
-    if (after === null) seen.clear()
     draw('key-note', 'Searching…')
     // Look up an exact match first: a scan of millions of keys would be slow to reach it.
-    const exact = prefix === '' || after ? null : await lookUp(sources, prefix)
+    const found = prefix === '' || after ? null : await lookUp(sources, prefix)
     if (page !== own) return
-    if (exact && isNew(exact)) own.keys.push(exact)
+    if (!after) exact = found
+    if (found) own.keys.push(found)
     drawKeys()
     let note = ''
     for (let left = REQUESTS_MAX; left > 0 && own.keys.length < PAGE_KEYS; left--) {
@@ -100,12 +108,12 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
       const query = new URLSearchParams({ prefix, limit, ...(own.next ? { after: own.next } : {}) })
       const reply = await read(sources, `/v1/keys?${query}`)
       if (page !== own) return
-      const part = reply.status === 200 ? jsonOf<Omit<typeof page, 'prefix'>>(reply) : null
+      const part = reply.status === 200 ? jsonOf<Pick<KeyPage, 'keys' | 'next'>>(reply) : null
       if (!part) {
         note = `Not read. ${sentence(messageOf(reply))}`
         break
       }
-      own.keys.push(...part.keys.filter(isNew))
+      own.keys.push(...part.keys.filter(({ key }) => key !== exact?.key))
       own.next = part.next
       const rest = part.next === null ? '' : '; there may be more'
       note = `${counted(own.keys.length, after ? 'more key' : 'key')}${rest}. ${reply.isLocal ? LOCAL_NOTE : ''}`
@@ -115,13 +123,25 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
       keyLabel(keyOf(a)).localeCompare(keyLabel(keyOf(b)), 'en', { numeric: true }),
     )
     drawKeys()
+    rewind('key-table')
     drawn = own
     draw('key-note', note)
+    show('back', after !== null)
     show('more', own.next !== null)
   }
 
-  onSubmit('find', () => find(byId<HTMLInputElement>('prefix').value, null))
-  byId('more').addEventListener('click', () => page === drawn && find(page.prefix, page.next))
+  onSubmit('find', () => find(byId<HTMLInputElement>('prefix').value))
+  const turn = async (cursors: readonly string[]) => {
+    if (page !== drawn) return
+    await find(page.prefix, cursors)
+    byId('key-table').scrollIntoView({ block: 'nearest' })
+  }
+  byId('back').addEventListener('click', () => turn(page.cursors.slice(0, -1)))
+  // After a failed read, `next` is still the cursor of this page.
+  byId('more').addEventListener(
+    'click',
+    () => page.next && turn([...new Set([...page.cursors, page.next])]),
+  )
   onButton('data-path', (path) => {
     const listed = page.keys.find((key) => key.path === path)
     const onItem = (item: PageItem | null) => {
@@ -146,15 +166,15 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
   })
   setUpNewKey(sources, watch, async (key, note) => {
     byId<HTMLInputElement>('prefix').value = key
-    await find(key, null)
+    await find(key)
     if (page.prefix === key) draw('key-note', `Created ${keyLabel(key)}. ${note}`)
   })
   return () => {
     editor.closeIfUnchanged()
     byId<HTMLDialogElement>('new').close()
-    page = { prefix: '', keys: [], next: null }
+    page = { prefix: '', cursors: [], keys: [], next: null }
     drawKeys()
     draw('key-note')
-    show('more', false)
+    for (const id of ['back', 'more']) show(id, false)
   }
 }

@@ -2,7 +2,7 @@
 import { cacheFigures } from './cache.ts'
 import { setUpChanges } from './changes.ts'
 import { commandLine, setUpCopying } from './commands.ts'
-import { byId, draw, keepFocus, show } from './dom.ts'
+import { byId, draw, keepFocus, rewind, show } from './dom.ts'
 import { eventList } from './events.ts'
 import { periodOf } from './history.ts'
 import { setUpKeys } from './key-list.ts'
@@ -142,6 +142,9 @@ function drawEvents(): void {
 keepFocus()
 setUpCopying()
 setUpChanges(sources, watch)
-search.addEventListener('input', drawEvents)
+search.addEventListener('input', () => {
+  drawEvents()
+  rewind('events')
+})
 document.addEventListener('visibilitychange', () => document.hidden || watch.wake())
 void watch.run()

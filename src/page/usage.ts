@@ -1,5 +1,5 @@
 /** Shows what is stored by key prefix, on request: the leaders examine many items for it. */
-import { byId, draw } from './dom.ts'
+import { byId, draw, rewind } from './dom.ts'
 import { keyLabel } from './key-names.ts'
 import { jsonOf, messageOf } from './replies.ts'
 import type { Sources } from './sources.ts'
@@ -23,6 +23,7 @@ export function setUpUsage(sources: Sources): () => void {
     draw('usage-note', note)
     draw('usage-tables', tables)
     byId('usage-tables').hidden = tables === null
+    rewind('usage-tables')
   }
   byId('measure').addEventListener('click', async () => {
     const own = ++requestCount

@@ -146,3 +146,31 @@ test('only the invisible characters of a Persian key are encoded', SLOW, async (
   await press(page, 'Measure')
   for (const name of names) await expectText(page, '#usage-tables').toContain(name)
 })
+
+test.each([390, 1280])(
+  'at a width of %i pixels, each page of keys begins at its top, and there is a way back',
+  SLOW,
+  async (width) => {
+    await visit()
+    await page.setViewportSize({ width, height: 600 })
+    await store('k', ...Array.from({ length: 139 }, (_, at) => `k${at}`))
+    const turn = async (button: string, note: RegExp) => {
+      await page.locator('#key-rows tr').last().scrollIntoViewIfNeeded()
+      await page.getByRole('button', { name: button }).click()
+      await expectText(page, '#key-note').toMatch(note)
+      expect(await page.evaluate("document.getElementById('key-table').scrollTop")).toBe(0)
+      expect((await page.locator('#key-rows tr').first().boundingBox())?.y).toBeGreaterThan(0)
+      return page.locator('#key-rows th').allTextContents()
+    }
+    await find('k')
+    const first = await page.locator('#key-rows th').allTextContents()
+    const second = await turn('Next keys', /^50 more/)
+    const third = await turn('Next keys', /^40 more/)
+    expect(new Set([...first, ...second, ...third]).size).toBe(140)
+    expect(await turn('Previous keys', /^50 more/)).toEqual(second)
+    expect(await turn('Previous keys', /^50 keys/)).toEqual(first)
+    expect(await page.isVisible('#back')).toBe(false)
+    await page.fill('#prefix', 'k10')
+    await turn('Find', /^11 keys/)
+  },
+)
