@@ -96,6 +96,12 @@ export class HttpCall {
     return hostOf(this.request.headers.host ?? 'localhost')
   }
 
+  /** The page names itself only to its own server. Others see an `Origin` that was checked. */
+  get isFromPage(): boolean {
+    const { headers } = this.request
+    return headers['x-requested-with'] === 'page' || headers.origin !== undefined
+  }
+
   /** Who made the request, for the audit trail. */
   get actor(): Actor {
     const { remoteAddress: host = '', remotePort: port = 0 } = this.request.socket

@@ -191,8 +191,10 @@ class Keys {
   #answer(call: HttpCall, items: Items | string, preconditions = preconditionsOf(call)): void {
     if (typeof items === 'string') return call.fail('notRead', items)
     const store = this.#store
-    const item = items.look(call.parameter, Math.floor(this.#wallMs() / 1000))
-    store.stats.read(call.parameter, item !== undefined)
+    // Browsing must affect neither the hit rate nor the choice of items to evict.
+    const isUse = !call.isFromPage
+    const item = items.look(call.parameter, isUse ? Math.floor(this.#wallMs() / 1000) : undefined)
+    if (isUse) store.stats.read(call.parameter, item !== undefined)
     if (!item) return call.fail('notFound', NO_KEY)
     const tag = `"${item.casUnique}"`
     const failed = failedPrecondition(preconditions, tag)

@@ -8,8 +8,8 @@ export function basePathAt(address: string): string {
 }
 
 export const send: SendRequest = async (address, path, question, timeoutMs) => {
-  // This header proves the request's origin behind a reverse proxy, and keeps a 401 from opening the
-  // browser's own login dialog.
+  // This header proves the request's origin behind a reverse proxy, keeps a 401 from opening the
+  // browser's own login dialog, and keeps a read out of the hit rate.
   const own = address === location.host ? { 'x-requested-with': 'page' } : {}
   const abort = new AbortController()
   const timer = setTimeout(() => abort.abort(), timeoutMs)

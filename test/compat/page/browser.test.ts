@@ -481,6 +481,10 @@ test(
     await expectText(page, '#who').toMatch(/^View only/)
     await openKey(page, '', 'blob')
     expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
+    for (const server of stage.running) {
+      const metrics = await (await fetch(`${stage.urlOf(server)}/metrics`)).text()
+      expect(metrics).toMatch(/^memcached_commands_total{command="get",status="hit"} 0$/m)
+    }
     expect(await page.locator(CHANGING).count()).toBe(0)
     expect((await stage.ask('/v1/changes/stop-move', { method: 'POST' })).status).toBe(403)
     const { headers } = await fetch(`${stage.urlOf(null)}/v1/keys/blob`, { redirect: 'manual' })

@@ -174,3 +174,15 @@ test.each([390, 1280])(
     await turn('Find', /^11 keys/)
   },
 )
+
+test('searching and opening keys count neither as misses nor as hits', SLOW, async () => {
+  await visit()
+  await store('page:1')
+  await openKey(page, 'page', 'page:1')
+  await ask('GET', '/v1/keys/page:1')
+  const metrics = await (await ask('GET', '/metrics')).text()
+  expect(metrics.match(/(?<=commands_total{command="get",status=)"(hit|miss)"} \d+/g)).toEqual([
+    '"hit"} 1',
+    '"miss"} 0',
+  ])
+})
