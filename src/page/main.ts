@@ -28,7 +28,7 @@ const sources = new Sources(location.host, others, send)
 const watch = new ClusterPoller(sources, drawAll)
 const drawLogin = setUpLogin(sources, watch)
 const forgetKeys = setUpKeys(sources, watch)
-const forgetUsage = setUpUsage(sources)
+const { forgetUsage, drawUsageAge } = setUpUsage(sources)
 const search = byId<HTMLInputElement>('search')
 
 function drawAll(): void {
@@ -40,6 +40,7 @@ function drawAll(): void {
     forgetUsage()
   }
   drawLogin()
+  drawUsageAge()
   show('cluster', snapshot !== null && state !== 'login')
   byId('cluster').classList.toggle('stale', state === 'lost')
   if (snapshot) drawCluster(snapshot)

@@ -4,7 +4,10 @@ import { keyLabel } from './key-names.ts'
 import { jsonOf, messageOf } from './replies.ts'
 import type { Sources } from './sources.ts'
 import { type Tree, tag } from './tree.ts'
-import { counted, countText, sentence } from './words.ts'
+import { counted, countText, sentence, spanText } from './words.ts'
+
+/** Older figures are greyed out. */
+const FRESH_MS = 60_000
 
 /** The reply of `/v1/usage`. */
 interface Usage {
@@ -16,14 +19,21 @@ interface Usage {
   readonly largest: readonly { key: string; valueBytes: number; isKept: boolean }[]
 }
 
-/** @returns a function that clears the results. */
-export function setUpUsage(sources: Sources): () => void {
+/** @returns a function that clears the results, and one to call after each poll. */
+export function setUpUsage(sources: Sources) {
   let requestCount = 0
+  let measuredMs: number | null = null
+  const drawUsageAge = () => {
+    const ageMs = Date.now() - (measuredMs ?? Date.now())
+    draw('usage-age', measuredMs !== null && `measured ${spanText(ageMs)} ago`)
+    byId('usage-tables').classList.toggle('stale', ageMs > FRESH_MS)
+  }
   const show = (note: string, tables: Tree = null) => {
     draw('usage-note', note)
     draw('usage-tables', tables)
     byId('usage-tables').hidden = tables === null
     rewind('usage-tables')
+    drawUsageAge()
   }
   byId('measure').addEventListener('click', async () => {
     const own = ++requestCount
@@ -31,13 +41,16 @@ export function setUpUsage(sources: Sources): () => void {
     const reply = await sources.request('/v1/usage')
     if (own !== requestCount) return
     const usage = reply.status === 200 ? jsonOf<Usage>(reply) : null
+    measuredMs = usage && Date.now()
     if (usage) show(noteOf(usage), usage.items > 0 ? tablesOf(usage) : null)
     else show(`Not measured. ${sentence(messageOf(reply))}`)
   })
-  return () => {
+  const forgetUsage = () => {
     requestCount++
+    measuredMs = null
     show('')
   }
+  return { forgetUsage, drawUsageAge }
 }
 
 function noteOf({ items, bytes, isSampled, examinedItems }: Usage): string {

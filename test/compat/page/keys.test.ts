@@ -186,3 +186,16 @@ test('searching and opening keys count neither as misses nor as hits', SLOW, asy
     '"miss"} 0',
   ])
 })
+
+test('the usage shows its age, and is greyed out when it is old', SLOW, async () => {
+  await visit()
+  await store('page:1')
+  await press(page, 'Measure')
+  await expectText(page, '#usage-age').toMatch(/^measured \d+ s ago$/)
+  await page.evaluate('{ const { now } = Date; Date.now = () => now() + 600_000 }')
+  await expectText(page, '#usage-age').toBe('measured 10 min ago')
+  expect(await page.isVisible('#usage-tables.stale')).toBe(true)
+  await press(page, 'Measure')
+  await expectText(page, '#usage-age').toMatch(/^measured \d+ s ago$/)
+  expect(await page.isVisible('#usage-tables.stale')).toBe(false)
+})
