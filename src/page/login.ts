@@ -6,6 +6,7 @@ import type { Sources } from './sources.ts'
 import type { ClusterPoller } from './watch.ts'
 
 const MAY = { read: 'may read', write: 'may change keys, not the cluster', admin: 'admin' }
+const ENDED_NOTE = 'Your login has ended, because the user or the password changed. Log in again.'
 const NO_SERVER_NOTE =
   'No server answers this browser, and a load balancer can’t check a login. ' +
   'Behind a reverse proxy, point the proxy at a server, or list it with its port in --http-host.'
@@ -14,7 +15,10 @@ const NO_SERVER_NOTE =
 export function setUpLogin(sources: Sources, watch: ClusterPoller): () => void {
   const user = byId<HTMLInputElement>('user')
   const password = byId<HTMLInputElement>('password')
+  /** Whether a server has accepted the credentials that were entered last. */
+  let wasAccepted = false
   onSubmit('login', () => {
+    wasAccepted = false
     const bytes = new TextEncoder().encode(`${user.value}:${password.value}`)
     sources.authorization = `Basic ${btoa(String.fromCharCode(...bytes))}`
     password.value = ''
@@ -37,12 +41,13 @@ export function setUpLogin(sources: Sources, watch: ClusterPoller): () => void {
     if (wasShown && !isWanted) byId('sentence').focus()
     if (watch.state === 'login' && sources.authorization !== null) {
       sources.authorization = null
-      draw('login-note', 'Wrong user or password.')
+      draw('login-note', wasAccepted ? ENDED_NOTE : 'Wrong user or password.')
       password.focus()
     } else if (isWanted && sources.authorization !== null) {
       draw('login-note', NO_SERVER_NOTE)
     }
     const isIn = right === 'read' || right === 'write' || right === 'admin'
+    if (isIn && watch.state === 'live') wasAccepted = true
     show('logout', isIn && sources.authorization !== null)
     if (isIn)
       draw(

@@ -20,6 +20,9 @@ export const NO_SERVER: HttpReply = {
   ),
 }
 
+/** The same if the servers that answer refuse the login. */
+export const NO_LOGIN: HttpReply = { ...NO_REPLY, status: 401 }
+
 export function jsonOf<T>({ body }: HttpReply): T | null {
   try {
     return JSON.parse(new TextDecoder().decode(body))
@@ -30,6 +33,8 @@ export function jsonOf<T>({ body }: HttpReply): T | null {
 
 export function messageOf(reply: HttpReply): string {
   if (reply.status === 0) return 'no reply was received'
+  // The page sends requests only after a poll was accepted.
+  if (reply.status === 401) return 'your login has ended: copy any unsaved text, and log in again'
   return jsonOf<{ message?: string }>(reply)?.message ?? `the reply has status ${reply.status}`
 }
 

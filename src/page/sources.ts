@@ -1,5 +1,5 @@
 /** Chooses the process to query: the one that served the page, with sticky failover to others. */
-import { type HttpReply, jsonOf, messageOf, NO_SERVER } from './replies.ts'
+import { type HttpReply, jsonOf, messageOf, NO_LOGIN, NO_SERVER } from './replies.ts'
 import type { PageSnapshot } from './snapshot.ts'
 import type { Bytes } from './values.ts'
 
@@ -77,13 +77,14 @@ export class Sources {
       return typeof id === 'string' && id !== notTo
     }
     const all = [this.#current, ...this.addresses]
+    let failure = NO_SERVER
     for (const address of new Set([...all.filter(isFit), ...all])) {
       // The current server just replied. Another may be dead, leaving the outcome unknown.
       const isKnown = address === this.#current && this.#ids.has(address)
-      if (!isKnown) await this.#lookAt(address, false)
+      if (!isKnown && (await this.#lookAt(address, false)) === 'login') failure = NO_LOGIN
       if (isFit(address)) return this.#ask(address, path, question, REQUEST_MS)
     }
-    return NO_SERVER
+    return failure
   }
 
   #worthOf(look: Look): number {
