@@ -104,7 +104,7 @@ export async function withBalancerHttp(balancer: Balancer, parts: Parts) {
   const { observed, status } = sharedStatus(io, clusterFor)
   const hosts = () => [
     ...(parts.flags.httpHost ?? []),
-    ...balancer.servers.flatMap(({ cip, sip }) => [cip, sip]),
+    ...balancer.liveServers.flatMap(({ cip, sip }) => [cip, sip]),
   ]
   const origins = (asked: string) => seenFrom(asked, httpOf(balancer.servers)).map(addressText)
   try {

@@ -159,6 +159,11 @@ export class Balancer {
     return [...new Set([...this.#shards.leaders(nowMs), ...others])]
   }
 
+  /** The same, followed by the other running servers, which serve the web page even in an outage. */
+  get liveServers(): readonly Report[] {
+    return [...new Set([...this.servers, ...this.#shards.live(this.#nowMs)])]
+  }
+
   /** Why a shard has no leader; null if all have one. */
   get whyNoLeader(): string | null {
     return this.#shards.whyNoLeader(this.#nowMs)

@@ -346,6 +346,13 @@ export class ShardCoordinators {
     return this.#coordinators.flatMap((coordinator) => coordinator.leader(nowMs) ?? [])
   }
 
+  /** The cluster's servers that are running, with or without a leader. */
+  live(nowMs: number): Report[] {
+    return this.#coordinators.flatMap(({ registry, cluster }) =>
+      registry.liveReports(nowMs).filter((report) => report.cluster === cluster),
+    )
+  }
+
   /** The servers to offer to clients, in order of preference. Each accepts requests for any key. */
   servers(nowMs: number, policy: DiscoverPolicy): Report[] {
     if (this.count === 1) return this.first.servers(nowMs, policy)

@@ -8,8 +8,10 @@ import type { ClusterPoller } from './watch.ts'
 const MAY = { read: 'may read', write: 'may change keys, not the cluster', admin: 'admin' }
 const ENDED_NOTE = 'Your login has ended, because the user or the password changed. Log in again.'
 const NO_SERVER_NOTE =
-  'No server answers this browser, and a load balancer can’t check a login. ' +
-  'Behind a reverse proxy, point the proxy at a server, or list it with its port in --http-host.'
+  'No server answers this browser, and a load balancer can’t check a login. The page keeps trying.'
+const UNREACHABLE_NOTE =
+  ' Check that this browser can reach and trust the servers’ HTTP ports. If you use a reverse ' +
+  'proxy, point it at a server, or list it with its port in --http-host.'
 
 /** @returns a function to call after each poll. */
 export function setUpLogin(sources: Sources, watch: ClusterPoller): () => void {
@@ -44,7 +46,8 @@ export function setUpLogin(sources: Sources, watch: ClusterPoller): () => void {
       draw('login-note', wasAccepted ? ENDED_NOTE : 'Wrong user or password.')
       password.focus()
     } else if (isWanted && sources.authorization !== null) {
-      draw('login-note', NO_SERVER_NOTE)
+      const isServing = watch.state === 'live' && watch.snapshot?.verdict.tone !== 'down'
+      draw('login-note', NO_SERVER_NOTE, isServing && UNREACHABLE_NOTE)
     }
     const isIn = right === 'read' || right === 'write' || right === 'admin'
     if (isIn && watch.state === 'live') wasAccepted = true

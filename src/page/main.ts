@@ -33,6 +33,7 @@ const search = byId<HTMLInputElement>('search')
 
 function drawAll(): void {
   const { snapshot, state } = watch
+  if (snapshot && isStranded(snapshot) && !document.querySelector('dialog[open]')) location.reload()
   drawVerdict()
   // Close the editor first: the login form cannot receive focus behind a dialog.
   if (state === 'login' && snapshot) {
@@ -44,6 +45,14 @@ function drawAll(): void {
   show('cluster', snapshot !== null && state !== 'login')
   byId('cluster').classList.toggle('stale', state === 'lost')
   if (snapshot) drawCluster(snapshot)
+}
+
+/**
+ * Whether a load balancer names only servers that this page may not query, as after an outage.
+ * Only a reload renews the content security policy.
+ */
+function isStranded({ from, addresses }: PageSnapshot): boolean {
+  return from === null && addresses.length > 0 && !addresses.some((each) => others.includes(each))
 }
 
 function drawVerdict(): void {

@@ -13,10 +13,7 @@ const TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 }
 
-/** Addresses come from the network, and go into a header and into HTML. */
-const ADDRESS = /^([\w.-]+|\[[\da-f:.]+\]):\d+$/i
-
-/** @param addresses Returns the `host:port` of the servers that the page may fail over to. */
+/** @param addresses Returns the `host:port` of the servers that the page may fail over to, checked for use in a header and in HTML. */
 export function fileRoutes(
   files: PageFiles,
   addresses: (call: HttpCall) => readonly string[],
@@ -24,7 +21,7 @@ export function fileRoutes(
   const page = (call: HttpCall) => {
     const html = files.get('index.html')
     if (html === undefined) return call.fail('notFound', 'the page is not built: npm run build')
-    const others = addresses(call).filter((address) => ADDRESS.test(address))
+    const others = addresses(call)
     const headers = ['Content-Security-Policy', policyFor(others), 'Referrer-Policy', 'same-origin']
     replyCompressed(call, 'text/html', html.replace('ADDRESSES', others.join(' ')), headers)
   }

@@ -27,6 +27,8 @@ import { type ServerHistory, snapshotOf } from './snapshot.ts'
 /** How long a snapshot is cached for all open pages. */
 const SHARED_MS = 500
 const TIMEOUT_MS = 1_000
+/** Addresses come from the network, and go into a header and into HTML. */
+const ADDRESS = /^([\w.-]+|\[[\da-f:.]+\]):\d+$/i
 
 interface PageParts {
   readonly io: Io
@@ -91,16 +93,21 @@ export function pageOfBalancer(balancer: Balancer, client: Address, parts: PageP
       ...event,
       ...own,
     }))
-  return pageRoutes(parts, { id: () => null, servers: () => httpOf(balancer.servers), ownEvents })
+  return pageRoutes(parts, {
+    id: () => null,
+    servers: () => httpOf(balancer.liveServers),
+    ownEvents,
+  })
 }
 
 export function pageRoutes(
   { io: { clock }, pageFiles, clusterFor, observed, whyNoKeys }: Omit<PageParts, 'events'>,
   pageHost: PageHost,
 ): HttpRoute[] {
-  const addresses = ({ host }: HttpCall) => [
-    ...new Set(seenFrom(host, pageHost.servers()).map(addressText)),
-  ]
+  const addresses = ({ host }: HttpCall) =>
+    [...new Set(seenFrom(host, pageHost.servers()).map(addressText))].filter((each) =>
+      ADDRESS.test(each),
+    )
   const sharing = (isAll: boolean, withAudit: boolean) => {
     const make = async (_: unknown, call: HttpCall) => {
       const observation = await observed(call)
