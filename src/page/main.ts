@@ -137,12 +137,26 @@ function drawCluster(snapshot: PageSnapshot): void {
   for (const id of ['prefix', 'find-keys']) show(id, !access.whyNoKeys)
   if (access.whyNoKeys) draw('key-note', asSentence(access.whyNoKeys))
   show('new-key', whyOnlyReading(access) === null)
+  show('edit-note', access.right === 'noUsers' && !access.whyNoKeys)
+  draw('edit-note', howToEdit())
   draw('shards', shardsMap(snapshot))
   for (const id of ['cache', 'figures']) show(id, access.right !== 'login')
   show('usage', access.right === 'admin' || access.right === 'noUsers')
   show('reshard', access.right === 'admin' && !snapshot.hasToken)
   show('stop-move', access.right === 'admin' && move?.isStopped === false)
   drawEvents()
+}
+
+function howToEdit(): Tree {
+  const why =
+    'Editing needs a login, which all clients then need too. Write a line USER:PASSWORD into a private file'
+  return document.body.dataset.launcher === 'npm'
+    ? [
+        why,
+        ' named data/users, stop the cluster, and run:',
+        commandLine('npm start -- --auth-file data/users'),
+      ]
+    : [why, ', and restart the servers with --auth-file FILE.']
 }
 
 function drawEvents(): void {

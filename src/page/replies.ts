@@ -48,7 +48,7 @@ export function effectOf(reply: HttpReply): 'done' | 'never' | 'unknown' {
 
 /** Why keys can't be changed; null if they can. */
 export function whyOnlyReading({ right }: PagePermissions): string | null {
-  if (right === 'noUsers') return 'View only. To edit keys here, set up logins (--auth-file).'
+  if (right === 'noUsers') return 'View only. The section Keys says how to allow editing.'
   if (right === 'unknown') return 'Changes need a server that answers.'
   if (right === 'login') return 'Changes need a login.'
   return right === 'read' ? 'View only: this user may not write.' : null

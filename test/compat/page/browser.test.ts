@@ -479,6 +479,7 @@ test(
     await expectSoon(async () => (await stage.ask('/v1/keys/blob', put)).status).toBe(204)
     await page.goto(stage.urlOf(null))
     await expectText(page, '#who').toMatch(/^View only/)
+    await expectText(page, '#edit-note').toMatch(/restart the servers with --auth-file FILE\.$/)
     await openKey(page, '', 'blob')
     expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
     for (const server of stage.running) {

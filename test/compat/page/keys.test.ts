@@ -218,3 +218,13 @@ test('an ended login is reported as such, and unsaved text stays', SLOW, async (
   await logIn(page, 'anna', 'changed')
   await openKey(page, '', 'a')
 })
+
+test('under npm start, the page says how to allow editing', SLOW, async () => {
+  served = await TestStandalone.prepare()
+  served.env = { npm_package_name: 'raftcached', npm_lifecycle_event: 'start' }
+  await served.start()
+  page = await openTab(browser, complaints)
+  await page.goto(`http://127.0.0.1:${served.port + 1}`)
+  await expectText(page, '#edit-note:visible').toContain('into a private file named data/users')
+  await expectText(page, '#edit-note code').toBe('npm start -- --auth-file data/users')
+})
