@@ -1,9 +1,20 @@
 /** Finds keys by prefix, a page at a time. */
-import { byId, draw, onButton, onSubmit, show } from './dom.ts'
-import { expiryIn, KEYS_PATH, keyPath, LOCAL_NOTE, type PageItem, read } from './items.ts'
+import { byId, draw, onButton, onSubmit, rewind, show } from './dom.ts'
+import {
+  expiryIn,
+  KEY_KINDS,
+  KEYS_PATH,
+  keyPath,
+  kindIn,
+  LOCAL_NOTE,
+  type PageItem,
+  read,
+} from './items.ts'
 import { KeyEditor } from './key-editor.ts'
+import { decodeListedKey, keyLabel } from './key-names.ts'
 import { setUpNewKey } from './new-key.ts'
 import { jsonOf, messageOf } from './replies.ts'
+import type { KeyKind } from './snapshot.ts'
 import type { Sources } from './sources.ts'
 import { tag } from './tree.ts'
 import type { ClusterPoller } from './watch.ts'
@@ -18,56 +29,57 @@ interface Listed {
   readonly key: string | null
   readonly path: string
   readonly size: number
-  readonly etag: string
   readonly expiresAtMs: number | null
+  readonly kind: KeyKind | null
+  readonly isGone?: boolean
+}
+
+interface KeyPage {
+  readonly prefix: string
+  /** The cursor at which each page after the first begins, up to this page. */
+  readonly cursors: readonly string[]
+  keys: Listed[]
+  next: string | null
 }
 
 async function lookUp(sources: Sources, key: string): Promise<Listed | null> {
   const path = keyPath(encodeURIComponent(key))
   const { status, headers } = await sources.request(path, { method: 'HEAD' })
-  const etag = headers.get('etag')
-  if (status !== 200 || etag === null) return null
+  if (status !== 200) return null
   return {
     key,
     path,
-    etag,
     size: Number(headers.get('content-length')),
     expiresAtMs: expiryIn(headers),
+    kind: kindIn(headers),
   }
 }
 
-/** Encodes a key with invisible characters, which would otherwise look like another key. */
-function nameOf({ key, path }: Listed): string {
-  return key === null || /[\p{Cc}\p{Cf}]|^\s|\s$/u.test(key)
-    ? `${path.slice(KEYS_PATH.length)} (encoded)`
-    : key
-}
-
-/** The path does not identify a key: servers and browsers encode different characters. */
-function idOf({ key, path }: Listed): string {
-  return key === null ? path : `=${key}`
+function keyOf({ key, path }: Listed): string {
+  return key ?? decodeListedKey(path.slice(KEYS_PATH.length))
 }
 
 /** @returns a function that clears the results. */
 export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
   const editor = new KeyEditor(sources, watch)
-  let page = { prefix: '', keys: [] as Listed[], next: null as string | null }
+  let page: KeyPage = { prefix: '', cursors: [], keys: [], next: null }
   /** The last completed search. The next page may start only after keys that were shown. */
   let drawn = page
-  /** The keys on all pages of this search. The scan reaches an exact match a second time. */
-  const seen = new Set<string>()
-  const isNew = (listed: Listed) => !seen.has(idOf(listed)) && !!seen.add(idOf(listed))
+  /** The exact match on the first page, which the scan reaches a second time. */
+  let exact: Listed | null = null
 
   const drawKeys = () => {
     const rows = page.keys.map((listed) => {
-      const { path, size, etag, expiresAtMs } = listed
+      const { path, size, expiresAtMs, kind, isGone } = listed
       const expiry = expiresAtMs === null ? 'never' : timeText(expiresAtMs, watch.nowMs)
       const button = tag(
         'button',
         { type: 'button', class: 'link', 'data-path': path },
-        nameOf(listed),
+        keyLabel(keyOf(listed)),
       )
-      const cells = [countText(size), expiry, etag.replaceAll('"', '')]
+      const cells = isGone
+        ? ['–', '–', 'gone']
+        : [countText(size), expiry, kind ? KEY_KINDS[kind].name : '–']
       return tag(
         'tr',
         { 'data-key': path },
@@ -79,15 +91,16 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
     show('key-table', rows.length > 0)
   }
 
-  const find = async (prefix: string, after: string | null) => {
-    const own: typeof page = { prefix, keys: [], next: after }
+  const find = async (prefix: string, cursors: readonly string[] = []) => {
+    const after = cursors.at(-1) ?? null
+    const own: KeyPage = { prefix, cursors, keys: [], next: after }
     page = own
-    if (after === null) seen.clear()
     draw('key-note', 'Searching…')
     // Look up an exact match first: a scan of millions of keys would be slow to reach it.
-    const exact = prefix === '' || after ? null : await lookUp(sources, prefix)
+    const found = prefix === '' || after ? null : await lookUp(sources, prefix)
     if (page !== own) return
-    if (exact && isNew(exact)) own.keys.push(exact)
+    if (!after) exact = found
+    if (found) own.keys.push(found)
     drawKeys()
     let note = ''
     for (let left = REQUESTS_MAX; left > 0 && own.keys.length < PAGE_KEYS; left--) {
@@ -95,36 +108,55 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
       const query = new URLSearchParams({ prefix, limit, ...(own.next ? { after: own.next } : {}) })
       const reply = await read(sources, `/v1/keys?${query}`)
       if (page !== own) return
-      const part = reply.status === 200 ? jsonOf<Omit<typeof page, 'prefix'>>(reply) : null
+      const part = reply.status === 200 ? jsonOf<Pick<KeyPage, 'keys' | 'next'>>(reply) : null
       if (!part) {
         note = `Not read. ${sentence(messageOf(reply))}`
         break
       }
-      own.keys.push(...part.keys.filter(isNew))
+      own.keys.push(...part.keys.filter(({ key }) => key !== exact?.key))
       own.next = part.next
       const rest = part.next === null ? '' : '; there may be more'
       note = `${counted(own.keys.length, after ? 'more key' : 'key')}${rest}. ${reply.isLocal ? LOCAL_NOTE : ''}`
       if (part.next === null) break
     }
-    own.keys.sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }))
+    own.keys.sort((a, b) =>
+      keyLabel(keyOf(a)).localeCompare(keyLabel(keyOf(b)), 'en', { numeric: true }),
+    )
     drawKeys()
+    rewind('key-table')
     drawn = own
     draw('key-note', note)
+    show('back', after !== null)
     show('more', own.next !== null)
   }
 
-  onSubmit('find', () => find(byId<HTMLInputElement>('prefix').value, null))
-  byId('more').addEventListener('click', () => page === drawn && find(page.prefix, page.next))
+  onSubmit('find', () => find(byId<HTMLInputElement>('prefix').value))
+  const turn = async (cursors: readonly string[]) => {
+    if (page !== drawn) return
+    await find(page.prefix, cursors)
+    byId('key-table').scrollIntoView({ block: 'nearest' })
+  }
+  byId('back').addEventListener('click', () => turn(page.cursors.slice(0, -1)))
+  // After a failed read, `next` is still the cursor of this page.
+  byId('more').addEventListener(
+    'click',
+    () => page.next && turn([...new Set([...page.cursors, page.next])]),
+  )
   onButton('data-path', (path) => {
     const listed = page.keys.find((key) => key.path === path)
-    const onItem = ({ value, etag, expiresAtMs }: PageItem) => {
+    const onItem = (item: PageItem | null) => {
+      const facts = item && {
+        size: item.value.length,
+        expiresAtMs: item.expiresAtMs,
+        kind: item.kind,
+      }
       page.keys = page.keys.map((key) =>
-        key.path === path ? { ...key, size: value.length, etag, expiresAtMs } : key,
+        key.path === path ? { ...key, ...facts, isGone: !item } : key,
       )
       drawKeys()
     }
     if (!listed) return
-    const name = nameOf(listed)
+    const name = keyLabel(keyOf(listed))
     const onDeleted = () => {
       page.keys = page.keys.filter((key) => key.path !== path)
       drawKeys()
@@ -132,16 +164,17 @@ export function setUpKeys(sources: Sources, watch: ClusterPoller): () => void {
     }
     void editor.open({ name, path, onItem, onDeleted })
   })
-  setUpNewKey(sources, watch, (key) => {
+  setUpNewKey(sources, watch, async (key, note) => {
     byId<HTMLInputElement>('prefix').value = key
-    void find(key, null)
+    await find(key)
+    if (page.prefix === key) draw('key-note', `Created ${keyLabel(key)}. ${note}`)
   })
   return () => {
     editor.closeIfUnchanged()
     byId<HTMLDialogElement>('new').close()
-    page = { prefix: '', keys: [], next: null }
+    page = { prefix: '', cursors: [], keys: [], next: null }
     drawKeys()
     draw('key-note')
-    show('more', false)
+    for (const id of ['back', 'more']) show(id, false)
   }
 }

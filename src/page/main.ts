@@ -2,7 +2,7 @@
 import { cacheFigures } from './cache.ts'
 import { setUpChanges } from './changes.ts'
 import { commandLine, setUpCopying } from './commands.ts'
-import { byId, draw, keepFocus, show } from './dom.ts'
+import { byId, draw, keepFocus, rewind, show } from './dom.ts'
 import { eventList } from './events.ts'
 import { periodOf } from './history.ts'
 import { setUpKeys } from './key-list.ts'
@@ -28,11 +28,12 @@ const sources = new Sources(location.host, others, send)
 const watch = new ClusterPoller(sources, drawAll)
 const drawLogin = setUpLogin(sources, watch)
 const forgetKeys = setUpKeys(sources, watch)
-const forgetUsage = setUpUsage(sources)
+const { forgetUsage, drawUsageAge } = setUpUsage(sources)
 const search = byId<HTMLInputElement>('search')
 
 function drawAll(): void {
   const { snapshot, state } = watch
+  if (snapshot && isStranded(snapshot) && !document.querySelector('dialog[open]')) location.reload()
   drawVerdict()
   // Close the editor first: the login form cannot receive focus behind a dialog.
   if (state === 'login' && snapshot) {
@@ -40,9 +41,18 @@ function drawAll(): void {
     forgetUsage()
   }
   drawLogin()
+  drawUsageAge()
   show('cluster', snapshot !== null && state !== 'login')
   byId('cluster').classList.toggle('stale', state === 'lost')
   if (snapshot) drawCluster(snapshot)
+}
+
+/**
+ * Whether a load balancer names only servers that this page may not query, as after an outage.
+ * Only a reload renews the content security policy.
+ */
+function isStranded({ from, addresses }: PageSnapshot): boolean {
+  return from === null && addresses.length > 0 && !addresses.some((each) => others.includes(each))
 }
 
 function drawVerdict(): void {
@@ -127,12 +137,26 @@ function drawCluster(snapshot: PageSnapshot): void {
   for (const id of ['prefix', 'find-keys']) show(id, !access.whyNoKeys)
   if (access.whyNoKeys) draw('key-note', asSentence(access.whyNoKeys))
   show('new-key', whyOnlyReading(access) === null)
+  show('edit-note', access.right === 'noUsers' && !access.whyNoKeys)
+  draw('edit-note', howToEdit())
   draw('shards', shardsMap(snapshot))
   for (const id of ['cache', 'figures']) show(id, access.right !== 'login')
   show('usage', access.right === 'admin' || access.right === 'noUsers')
   show('reshard', access.right === 'admin' && !snapshot.hasToken)
   show('stop-move', access.right === 'admin' && move?.isStopped === false)
   drawEvents()
+}
+
+function howToEdit(): Tree {
+  const why =
+    'Editing needs a login, which all clients then need too. Write a line USER:PASSWORD into a private file'
+  return document.body.dataset.launcher === 'npm'
+    ? [
+        why,
+        ' named data/users, stop the cluster, and run:',
+        commandLine('npm start -- --auth-file data/users'),
+      ]
+    : [why, ', and restart the servers with --auth-file FILE.']
 }
 
 function drawEvents(): void {
@@ -142,6 +166,9 @@ function drawEvents(): void {
 keepFocus()
 setUpCopying()
 setUpChanges(sources, watch)
-search.addEventListener('input', drawEvents)
+search.addEventListener('input', () => {
+  drawEvents()
+  rewind('events')
+})
 document.addEventListener('visibilitychange', () => document.hidden || watch.wake())
 void watch.run()

@@ -20,6 +20,9 @@ export const NO_SERVER: HttpReply = {
   ),
 }
 
+/** The same if the servers that answer refuse the login. */
+export const NO_LOGIN: HttpReply = { ...NO_REPLY, status: 401 }
+
 export function jsonOf<T>({ body }: HttpReply): T | null {
   try {
     return JSON.parse(new TextDecoder().decode(body))
@@ -30,6 +33,8 @@ export function jsonOf<T>({ body }: HttpReply): T | null {
 
 export function messageOf(reply: HttpReply): string {
   if (reply.status === 0) return 'no reply was received'
+  // The page sends requests only after a poll was accepted.
+  if (reply.status === 401) return 'your login has ended: copy any unsaved text, and log in again'
   return jsonOf<{ message?: string }>(reply)?.message ?? `the reply has status ${reply.status}`
 }
 
@@ -43,7 +48,7 @@ export function effectOf(reply: HttpReply): 'done' | 'never' | 'unknown' {
 
 /** Why keys can't be changed; null if they can. */
 export function whyOnlyReading({ right }: PagePermissions): string | null {
-  if (right === 'noUsers') return 'View only. To edit keys here, set up logins (--auth-file).'
+  if (right === 'noUsers') return 'View only. The section Keys says how to allow editing.'
   if (right === 'unknown') return 'Changes need a server that answers.'
   if (right === 'login') return 'Changes need a login.'
   return right === 'read' ? 'View only: this user may not write.' : null

@@ -133,7 +133,9 @@ describe('with users', () => {
   test('markup in a key and its value stays text', async () => {
     await openKey(page, '<img ', KEY)
     await expectText(page, '#item-title').toBe(KEY)
-    await expectText(page, '#facts').toMatch(/^Size73 bytesExpires.*, in \d+ minVersion\d+Flags7$/)
+    await expectText(page, '#facts').toMatch(
+      /^Size73 bytesExpires.*, in \d+ minVersion\d+Flags7Kindkept$/,
+    )
     expect(await value().inputValue()).toBe(VALUE)
     await page.getByRole('radio', { name: 'Text' }).press('ArrowRight')
     expect(await value().inputValue()).toContain('\n  "id": 12345678901234567890\n')
@@ -204,8 +206,9 @@ describe('with users', () => {
   })
 
   test('a key is created, but an existing one is not replaced', async () => {
+    await stage.ask('/v1/keys/taken', { method: 'PUT', body: 'theirs' })
     await press(page, 'New key…')
-    await page.getByLabel('Name').fill(KEY)
+    await page.getByLabel('Name').fill('taken')
     await page.getByLabel('Initial value').fill('frais é')
     await page.getByLabel('Expires after').fill('900')
     await press(page, 'Create')
@@ -476,8 +479,13 @@ test(
     await expectSoon(async () => (await stage.ask('/v1/keys/blob', put)).status).toBe(204)
     await page.goto(stage.urlOf(null))
     await expectText(page, '#who').toMatch(/^View only/)
+    await expectText(page, '#edit-note').toMatch(/restart the servers with --auth-file FILE\.$/)
     await openKey(page, '', 'blob')
     expect(await page.locator('#value').inputValue()).toBe('00 ff 0d')
+    for (const server of stage.running) {
+      const metrics = await (await fetch(`${stage.urlOf(server)}/metrics`)).text()
+      expect(metrics).toMatch(/^memcached_commands_total{command="get",status="hit"} 0$/m)
+    }
     expect(await page.locator(CHANGING).count()).toBe(0)
     expect((await stage.ask('/v1/changes/stop-move', { method: 'POST' })).status).toBe(403)
     const { headers } = await fetch(`${stage.urlOf(null)}/v1/keys/blob`, { redirect: 'manual' })
