@@ -22,7 +22,7 @@ const KEYS_MAX = 100_000
 export class DetachedItems {
   readonly #state: AppliedState
   /** The removals that the log lacks. */
-  #keys: string[] | 'all' = []
+  #keys: Set<string> | 'all' = new Set()
 
   constructor(state: AppliedState) {
     this.#state = state
@@ -39,7 +39,12 @@ export class DetachedItems {
     if (!item || verb === 'touch' || verb === 'get' || rejectionOf(command, item)) return
     if (!machine.items.evictable?.rule.allowsKey(key, item.marks)) return
     machine.items.delete(key)
-    if (this.#keys !== 'all' && this.#keys.push(key) > KEYS_MAX) this.#keys = 'all'
+    if (this.#keys !== 'all' && this.#keys.add(key).size > KEYS_MAX) this.#keys = 'all'
+  }
+
+  /** Whether a refused write of this key has removed an item that the log still has. */
+  hasRemoved(key: string): boolean {
+    return this.#keys !== 'all' && this.#keys.has(key)
   }
 
   /** Treats the writes that a failed log will never store as refused. */
@@ -60,8 +65,8 @@ export class DetachedItems {
   /** Returns the commands that repeat the removals in the log. */
   takeCommands(): Buffer[] {
     const keys = this.#keys
-    this.#keys = []
-    return keys === 'all' ? [EVICT_ALL] : keys.map((key) => refusedSet(key, 'no_disk'))
+    this.#keys = new Set()
+    return keys === 'all' ? [EVICT_ALL] : [...keys].map((key) => refusedSet(key, 'no_disk'))
   }
 
   #removeAll(): void {

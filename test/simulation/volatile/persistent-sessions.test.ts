@@ -56,6 +56,16 @@ test('a possible session on a failed disk never reads as a miss, because it may 
   expect(await ask('mg page:1\r\n', 'mg session:1\r\n', 'mg digest:sess\r\n')).toBe('HD HD EN')
 })
 
+test('neither does a cached key that the log has, after a refused write', async () => {
+  const { server, ask } = await withItems(
+    startOptionsOf({ volatileCache: true, keep: ['session:'] }),
+  )
+  expect(await ask('ms lock 1 H\r\nx\r\n', set('lock', 'v'))).toBe('HD STORED')
+  server.host.disk.failsWith = 'EIO'
+  for (const request of ['delete lock', 'mg lock v'])
+    expect(await ask(`${request}\r\n`), request).toMatch(/^SERVER_ERROR/)
+})
+
 test('a delayed flush outlasts a restart', async () => {
   const { cluster, ask, restart, present } = await withItems()
   expect(await ask('flush_all 10\r\n')).toBe('OK')

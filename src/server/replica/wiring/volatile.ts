@@ -16,6 +16,7 @@ export function wireVolatileCache(stages: Stages, writePath: WritePath, admin: A
     clocks: core.clocks,
     conditions: group.conditions,
     files: storage.files,
+    detached: storage.detached,
     metrics: core.metrics,
     reclaimer: proposer.reclaimer,
     lastResort: proposer.lastResort,
