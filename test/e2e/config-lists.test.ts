@@ -291,10 +291,10 @@ test('servers that bootstrap a cluster give it their options, and later starts c
   }
   const expectEverywhere = async (settings: Record<string, string>) => {
     for (const served of servers) {
-      // A server that accepts a write and reads it back has applied all earlier entries.
       await eventually('a write', () => storeItems(served.port, LOCKS).then(() => true))
       expect(await missingItems(served.port, LOCKS)).toEqual([])
-      expect(await served.stats('settings')).toMatchObject(settings)
+      // While a server catches up, another executes its requests, but not `stats`.
+      await expect.poll(() => served.stats('settings'), { timeout: 10_000 }).toMatchObject(settings)
     }
   }
   await Promise.all(servers.map((served) => start(served)))
