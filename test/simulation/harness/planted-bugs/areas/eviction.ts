@@ -81,16 +81,6 @@ export const EVICTION_BUGS: Bugs = {
     trips: 'a flush removes the evictable items',
     edit: ['server/cache/volatile/volatile-cache.ts', 'isFlush && this.#hasLoggedItems', 'false'],
   },
-  'due-flush-dropped': {
-    what: 'a delayed flush of the cache is dropped if it falls due while its server is down',
-    plan: ['keep', 'no peers', 'no volatile cache'],
-    trips: 'a flush removes the evictable items',
-    edit: [
-      STATE_MACHINE,
-      'this.#flushCache()\n    } else',
-      'if (timeMs - fromMs < 3000) this.#flushCache()\n    } else',
-    ],
-  },
   'due-flush-takes-newer': {
     what: 'a delayed flush of the cache comes a second late, and removes the items of that second',
     plan: ['keep'],
