@@ -2,7 +2,6 @@
 import { KEY_BYTES_MAX } from '../protocol/bounds.ts'
 import { StoreError } from './errors.ts'
 import { FILL_LOCK_SUFFIX } from './filler.ts'
-import { QUEUE_PREFIX } from './lock-queue.ts'
 import { isLibraryKey } from './requests.ts'
 
 export class KeyPrefix {
@@ -31,12 +30,11 @@ export class KeyPrefix {
   /**
    * @param stored A key that a server has listed.
    * @returns null if no call would accept it. Other clients can store keys with spaces. The
-   * locks of `getOrSet` and the queues of locks are left out too.
+   * locks of `getOrSet` are left out too.
    */
   remove(stored: string): string | null {
     const key = stored.slice(this.text.length)
-    const isInternal = key.endsWith(FILL_LOCK_SUFFIX) || key.startsWith(QUEUE_PREFIX)
-    return key !== '' && isLibraryKey(stored) && !isInternal ? key : null
+    return key !== '' && isLibraryKey(stored) && !key.endsWith(FILL_LOCK_SUFFIX) ? key : null
   }
 
   removeFromAll<T>(found: Map<string, T>): Map<string, T> {

@@ -25,7 +25,7 @@ import { targetOf } from './watch/iterators.ts'
 import type { Watch } from './watch/watch.ts'
 import type { Watcher } from './watch/watcher.ts'
 
-export const QUEUE_PREFIX = 'raftcached:queue:'
+const QUEUE_PREFIX = 'raftcached:queue:'
 /** A longer prefix of a user leaves no room for the rest of a key. */
 const USER_PREFIX_BYTES_MAX = 200
 const USER_PREFIX = new RegExp(`${ONLY_OWN_KEYS} ([^ ]+), says server `)

@@ -59,15 +59,13 @@ test.each(['a b', 'x'.repeat(250), 7])('the prefix %j is refused', async (keyPre
   await expect(connect('host:1', { keyPrefix } as never)).rejects.toThrow('keyPrefix must be')
 })
 
-test("a lock's queue stays within the prefix, and is not listed", async () => {
+test("a lock's queue stays within the prefix", async () => {
   await using server = await serve()
   await using holder = await connect({ servers: [server.address] }, { keyPrefix: 'app:' })
   await using waiter = await connect({ servers: [server.address] }, { keyPrefix: 'app:' })
   const held = await holder.lock('lock')
   const waiting = waiter.lock('lock')
-  const stored = () => Array.fromAsync(holder.keys({ [IS_LISTED]: true } as object))
-  await expect.poll(stored).toContainEqual(expect.stringMatching(/^app:raftcached:queue:/))
-  expect(await keysOf(holder)).toEqual(['lock'])
+  await expect.poll(() => keysOf(holder, 'raftcached:queue:')).not.toEqual([])
   await held.release()
   await waiting
 })
