@@ -154,7 +154,7 @@ export class Machine extends ServerProcess {
     if (this.olderProtocol) this.overrides = { ...this.overrides, protocol: this.olderProtocol }
     if (this.holdsPort) {
       const hasLostData = this.#hasHadData
-      this.overrides = { heldPort, hasLostData, ...this.overrides }
+      this.overrides = { heldPort, areSocketsKept: true, hasLostData, ...this.overrides }
     }
     await super.start(io, onFailure)
     this.#hasHadData ||= this.group !== null
