@@ -20,6 +20,7 @@ import { parseCount, parseItemSize } from '../../src/options/values.ts'
 import {
   ALL_KEYS,
   describeList,
+  type EvictionLists,
   keptEntriesOf,
   LIST_NAMES,
   LISTS,
@@ -27,6 +28,7 @@ import {
   listNamed,
   listOfStat,
   listsIn,
+  type PrefixList,
   parseList,
   type Reclassified,
   SESSIONS_PERSIST,
@@ -35,11 +37,19 @@ import {
   statOfList,
   withoutPrefixes,
 } from '../../src/protocol/cluster/eviction-settings.ts'
-import { describeLostProtection } from '../../src/protocol/cluster/lost-protection.ts'
+import {
+  describeLostProtection,
+  removalCommand,
+  uncovered,
+} from '../../src/protocol/cluster/lost-protection.ts'
 import { SETTINGS, type Setting } from '../../src/protocol/cluster/settings.ts'
 import { parseStats, type StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableMessage } from '../../src/protocol/printable.ts'
 import { counted } from '../../src/protocol/words.ts'
+import { listSelected } from '../../src/transfer/memcached/census.ts'
+import { retrying } from '../../src/transfer/memcached/copy.ts'
+import { ClusterPeer } from '../../src/transfer/memcached/peer.ts'
+import { selectKept } from '../../src/transfer/memcached/selection.ts'
 import {
   addClusterFlags,
   type ClusterFlags,
@@ -99,7 +109,8 @@ Settings apply to all servers, and persist across restarts.
              all, none, or a list of prefixes. Set keep first.
 ${SETTINGS.flatMap(helpOf).join('\n')}
 
-Without --add or --remove, the prefixes replace the whole list. Changing a list deletes no item.
+Without --add or --remove, the prefixes replace the whole list. For keep and keep-id, that is
+refused if it omits an entry that keeps items. Changing a list deletes no item.
 The server adds the prefixes of well-known sessions to keep by itself, unless you have removed them.
 
 Examples:
@@ -228,6 +239,7 @@ function prefixSetting(name: ListName): Entry {
       if (form) throw new Error(`${shellWordsOf([form])} is a form: remove it with ${instead}`)
       if (absent.length > 0) printWarning(`${word} does not list ${shellWordsOf(absent)}`)
       const how = add ? 'add' : remove ? 'remove' : 'replace'
+      if (how === 'replace') await assertKeepsItems(cluster, before, name, prefixes, clusterFlags)
       const counts = await changeEviction(cluster, { name, how, prefixes }, timeout, printProgress)
       const settings = await firstShardSettings(cluster, timeout)
       const after = listsIn(settings)
@@ -244,6 +256,39 @@ function prefixSetting(name: ListName): Entry {
     },
     describe: (value) => describeList(listOfStat(value)),
   }
+}
+
+/**
+ * A forgotten `--add` must not turn sessions into cache. It cannot explain `none`, or a list that
+ * replaces `all`.
+ * @throws Error if the new list stops keeping stored items.
+ */
+async function assertKeepsItems(
+  cluster: ClusterAccess,
+  before: EvictionLists,
+  name: ListName,
+  list: PrefixList,
+  clusterFlags: string,
+): Promise<void> {
+  if ((name !== 'keep' && name !== 'keepId') || list.length === 0) return
+  const dropped = uncovered(before[name], list)
+  if (dropped.length === 0 || dropped.includes(ALL_KEYS)) return
+  // A store that does not evict yet would lose the items once it does.
+  const lists = { ...before, evict: [ALL_KEYS] }
+  const omitted = selectKept({ ...lists, keep: [], keepId: [], [name]: dropped })
+  const remaining = selectKept({ ...lists, [name]: list })
+  // The figures of `raftcached usage` are a sample, which can miss a rare prefix.
+  const store = new ClusterPeer(cluster)
+  const lostCount = await retrying(io, [store], async () => {
+    let count = 0
+    await listSelected(store, omitted, ({ key }) => remaining.includes(key) || count++)
+    return count
+  }).finally(() => store.close())
+  if (lostCount === 0) return
+  const removal = removalCommand(name, dropped, clusterFlags)
+  throw new Error(
+    `nothing was changed, because the new list omits ${shellWordsOf(dropped)} and would stop keeping ${counted(lostCount, 'item')}: give --add to extend the list, or first run ${removal}`,
+  )
 }
 
 function isCacheModeIn(settings: StatLines): boolean {

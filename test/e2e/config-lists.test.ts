@@ -38,7 +38,8 @@ async function expectCountedChanges(port: number): Promise<void> {
     ['keep --add page: unused:', 'keep: session: page: unused:', 50, 0],
     ['keep --add page:', 'keep: session: page: unused:', 0, 0],
     ['keep --remove session:', 'keep: page: unused:', 0, 37],
-    ['keep cart:', 'keep: cart:', 1_200, 50],
+    ['keep page: cart:', 'keep: page: cart:', 1_200, 0],
+    ['keep --remove page:', 'keep: cart:', 0, 50],
   ] as const) {
     expect(await change(port, edit), edit).toEqual(expected)
     expect(await missingItems(port, ALL), edit).toEqual([])
@@ -70,6 +71,7 @@ test('with two shards, the counts include every item once, and both shards get t
     await runCli('store', ['config', ...edit.split(' '), '--lbport', cluster.lbcport])
   }
   await expectCountedChanges(cport)
+  await expect(store(cport, 'config keep page:')).rejects.toThrow('stop keeping 1200 items')
   await flush(cport)
   expect(await missingItems(cport, ALL)).toEqual([...SESSIONS, ...LOCKS, ...PAGES])
 })
@@ -93,6 +95,29 @@ test('--add and --remove edit evict too, and a mistaken use changes nothing', as
     expect(ended, edit).toMatchObject({ code, stderr: expect.stringContaining(message) })
   }
   expect(await served.stats('settings')).toEqual(before)
+})
+
+test('a new list is refused if it omits an entry that keeps items', async () => {
+  const served = await prepareStandalone()
+  const { port } = served
+  await served.start('--keep', 'session:', 'unused:', '--keep-id', 'page:{hex:32}')
+  await storeItems(port, ALL)
+  const before = await served.stats('settings')
+  for (const [edit, loss, removal] of [
+    ['keep cart:', '37 items', 'keep --remove session: unused:'],
+    ['keep session:lock. unused:', '30 items', 'keep --remove session:'],
+    ['keep-id {hex:16}', '50 items', "keep-id --remove 'page:{hex:32}'"],
+  ] as const) {
+    const { code, stderr } = await tryCli('store', at(port, `config ${edit}`))
+    expect(code, edit).toBe(1)
+    for (const text of [`stop keeping ${loss}`, '--add', removal]) expect(stderr).toContain(text)
+  }
+  expect(await served.stats('settings')).toEqual(before)
+
+  expect(await change(port, 'keep sess')).toEqual(['keep: sess page:{hex:32}', 0, 0])
+  await store(port, 'config keep-id none')
+  await store(port, 'config keep all')
+  expect(await change(port, 'keep cart:')).toEqual(['keep: cart:', 0, 87])
 })
 
 async function expectNoRoomForCarts(served: TestStandalone): Promise<void> {

@@ -4,6 +4,8 @@ import {
   coversPrefix,
   type EvictionLists,
   keptEntriesOf,
+  LISTS,
+  type ListName,
   type PrefixList,
   prefixesOf,
   shellWordsOf,
@@ -16,11 +18,8 @@ export function describeLostProtection(
   after: EvictionLists,
   flags = '',
 ): string[] {
-  const undo = (edit: string, list: PrefixList): string => {
-    const dashes = list.some((word) => word.startsWith('-')) ? '--' : ''
-    const words = [flags, edit, dashes, shellWordsOf(list)].filter(Boolean)
-    return `To undo that, run: raftcached config ${words.join(' ')}`
-  }
+  const undo = (edit: string, list: PrefixList): string =>
+    `To undo that, run: ${configCommand(flags, edit, list)}`
   const warnings: string[] = []
   const dropped = uncovered(before.keep, after.keep)
   if (dropped.length > 0) {
@@ -57,6 +56,17 @@ export function describeLostProtection(
     )
   }
   return warnings
+}
+
+/** @param edit The name of a list, with `--add` or `--remove` if any. */
+export function configCommand(flags: string, edit: string, list: PrefixList): string {
+  const dashes = list.some((word) => word.startsWith('-')) ? '--' : ''
+  const words = [flags, edit, dashes, shellWordsOf(list)].filter(Boolean)
+  return `raftcached config ${words.join(' ')}`
+}
+
+export function removalCommand(name: ListName, entries: PrefixList, flags = ''): string {
+  return configCommand(flags, `${LISTS[name].word} --remove`, entries)
 }
 
 /** The prefixes of `list` that match some key which `other` does not. */
