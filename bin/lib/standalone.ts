@@ -10,7 +10,7 @@ import { type Address, type Io, TLS_WANTED } from '../../src/io/io.ts'
 import { SERVE_REQUEST_TIMEOUT_MS } from '../../src/options/defaults.ts'
 import { REQUEST_MAGIC } from '../../src/protocol/memcached/binary.ts'
 import { OPCODE, REPLY_MAGIC } from '../../src/protocol/memcached/binary-replies.ts'
-import { errorReplyOf } from '../../src/protocol/memcached/error-replies.ts'
+import { errorReplyOf, REFUSES_CLIENTS } from '../../src/protocol/memcached/error-replies.ts'
 import { parseStats } from '../../src/protocol/memcached/stat-lines.ts'
 
 /** The second is the error for a Unix socket. */
@@ -46,6 +46,7 @@ export async function isOnlyStandalone(
     (lines) => parseStats(lines).get('load_balancers') === '-',
     (error: Error) =>
       error instanceof FailedStartError ||
+      error.message.includes(REFUSES_CLIENTS) ||
       (!hasFallback && !isInDedicatedCluster() && requiresCredentials(io, server, error)),
   )
 }

@@ -18,7 +18,6 @@ import {
   describeUnusedData,
   isForming,
   type MemberStatus,
-  MISSING_LOGIN,
   quorumSize,
 } from '../protocol/cluster/status.ts'
 import { OLDEST_PEER_RELEASE } from '../protocol/cluster/versions.ts'
@@ -94,9 +93,6 @@ export function diagnose(observation: Observation): Problem[] {
     ),
     ...balancerProblems(observation, members),
     ...missingStats(observation, members),
-    ...ownWarnings(observation, 'loginMissing', (own) =>
-      own.isLoginMissing ? [MISSING_LOGIN] : [],
-    ),
     ...ownWarnings(observation, 'startedEmpty', ({ startedEmptyIn }) =>
       startedEmptyIn === undefined ? [] : [describeEmptyStart(startedEmptyIn)],
     ),

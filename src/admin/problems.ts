@@ -393,13 +393,6 @@ const DEFINITIONS = {
       otherwise: 'This is normal after a failover. If it lasts, read the logs of the servers.',
     },
   },
-  /** A server runs without `--auth-file`, although its data has required a login. */
-  loginMissing: {
-    ...WARNING,
-    summary: 'The items no longer require a login',
-    advice:
-      'With the package, set RAFTCACHED_AUTH_FILE or RAFTCACHED_ALLOW_ANONYMOUS=1 in /etc/raftcached/serve.env, and restart the service. Remove RAFTCACHED_ALLOW_ANONYMOUS afterwards, or this warning stays off.',
-  },
   /** The service has found its data directory empty, although it had data before. */
   startedEmpty: {
     ...WARNING,

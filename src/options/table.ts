@@ -631,7 +631,7 @@ const OPTIONS = {
   },
   allowAnonymous: {
     flags: '--allow-anonymous',
-    help: 'serve without --auth-file even if all other servers require a login',
+    help: 'serve without --auth-file even if the data or the other servers require a login',
     group: 'security',
     commands: [...SERVERS, 'up'],
   },

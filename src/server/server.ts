@@ -154,7 +154,6 @@ export class Server {
       serverId: () => this.id,
       heardBalancers: () => this.balancers,
       whyNoAddress: () => this.#member.whyNoAddress,
-      isLoginMissing: () => admission.isLoginMissing,
       peerLogins: () => this.#member.peerLogins,
       linkConditions: () => [
         ...this.#member.linkConditions,

@@ -1,16 +1,16 @@
-/** A real server that is started without --auth-file in a cluster with users. */
+/** A real server that is started without --auth-file although its data requires a login. */
 
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { isOnlyStandalone } from '../../bin/lib/standalone.ts'
 import { withLogin } from '../../src/client/login.ts'
-import { MISSING_LOGIN } from '../../src/protocol/cluster/status.ts'
 import { writeSecret } from '../support/auth/guarded-cluster.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
 import { io } from '../support/processes.ts'
-import { tryCli } from '../support/run-cli.ts'
+import { runCli, tryCli } from '../support/run-cli.ts'
 import { TestStandalone } from '../support/standalone.ts'
 
 test('a server without users rejects clients, shows in the status, and serves with --allow-anonymous', async () => {
@@ -41,29 +41,28 @@ test('a server without users rejects clients, shows in the status, and serves wi
   await untilReply(404, 'notFound')
 }, 60_000)
 
-test('a single server warns of a forgotten --auth-file, until --allow-anonymous accepts that', async () => {
+test('a single server without its --auth-file refuses clients, until --allow-anonymous accepts that', async () => {
   const server = await TestStandalone.prepare()
   onTestFinished(() => server.stop())
   const users = join(server.directory, 'users')
   writeFileSync(users, 'anna:secret\n', { mode: 0o600 })
-  const restart = async (...flags: string[]) => {
+  const at = ['--server', server.address]
+  const readAfterRestart = async (...flags: string[]) => {
     await server.kill('SIGTERM')
-    await server.start(...flags)
-    return tryCli('store', ['status', '--check', '--server', server.address])
+    await server.start('-M', ...flags)
+    return tryCli('client', ['read', 'card', ...at])
   }
-  await server.start('--auth-file', users)
-  // As on a disk without inodes, the marker of the warning cannot be created as a new file.
-  mkdirSync(join(server.data, 'login-dropped.tmp'))
+  const refused = { stdout: '', stderr: expect.stringContaining('--allow-anonymous') }
+  await server.start('-M', '--auth-file', users)
+  await runCli('client', ['set', 'card', '1234', '--auth-file', users, ...at])
 
-  for (const _ of ['first', 'second']) {
-    const { stdout, code } = await restart()
-    for (const text of [stdout.replace(/\s+/g, ' '), server.log])
-      expect(text).toContain(MISSING_LOGIN)
-    expect(code).toBe(1)
-    // With this marker, the server would refuse clients once it has grown into a cluster.
-    expect(readdirSync(server.data)).not.toContain('login-required')
-  }
-  expect(await restart('--allow-anonymous')).toMatchObject({ code: 0 })
-  expect(await restart()).toMatchObject({ code: 0 })
-  expect(server.log).not.toContain(MISSING_LOGIN)
+  expect(await readAfterRestart()).toMatchObject(refused)
+  expect(await tryCli('store', ['status', ...at])).toMatchObject(refused)
+  const local = (port: number) => ({ host: '127.0.0.1', port })
+  expect(await isOnlyStandalone(io, local(await freePorts(1)), local(server.port))).toBe(true)
+  // As version 0.9.0 has left a directory that it served without its users.
+  renameSync(join(server.data, 'login-required'), join(server.data, 'login-dropped'))
+  expect(await readAfterRestart()).toMatchObject(refused)
+  for (const flags of [['--allow-anonymous'], []])
+    expect((await readAfterRestart(...flags)).stdout).toContain('1234')
 }, 60_000)

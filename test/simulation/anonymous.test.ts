@@ -135,15 +135,18 @@ test('while the login is being turned off, the warning says how to continue', as
   expect(ofLogins).toEqual([[warning], [warning], []])
 })
 
-test('a cluster that is restarted as a whole without users serves, also with one member down', async () => {
+test('a cluster that is restarted as a whole without users serves only once a member allows that', async () => {
   const { cluster, three } = await start(GUARDED)
   three[2].kill(1e9)
   for (const server of three.slice(0, 2)) restart(server)
+  expect(await probe(cluster, three[0])).not.toMatch(/card|DELETED/)
+  expect(await say(cluster, three[0], 'get card\r\n')).toMatch(REFUSAL)
+  restart(three[1], { allowAnonymous: true })
   await cluster.pass(4_000)
   expect(await say(cluster, three[0], 'get card\r\n')).toBe(ITEM)
 })
 
-test('servers without users serve once the last member with users has been removed', async () => {
+test('servers without users replace the last member with users, and go on refusing clients', async () => {
   const { cluster, three } = await start(GUARDED)
   for (const server of three.slice(0, 2)) {
     restart(server)
@@ -152,5 +155,10 @@ test('servers without users serve once the last member with users has been remov
   three[2].overrides = {}
   three[2].swapDisk(10)
   await cluster.pass(40_000)
+  const voters = cluster.leader?.replica?.raft.config.members.filter(({ voter }) => voter)
+  expect(voters?.map(({ id }) => id).sort()).toEqual(three.map(({ id }) => id).sort())
+  expect(await say(cluster, three[0], 'get card\r\n')).toMatch(REFUSAL)
+  restart(three[0], { allowAnonymous: true })
+  await cluster.pass(4_000)
   for (const server of three) expect(await say(cluster, server, 'get card\r\n')).toBe(ITEM)
 })

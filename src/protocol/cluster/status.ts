@@ -210,15 +210,10 @@ const CLUSTER_STATUS = {
   openPorts: optional(listOf(isText, Number.POSITIVE_INFINITY)),
   /** The responding process's settings that do not take effect as written; no condition either. */
   settingWarnings: optional(listOf(isText, Number.POSITIVE_INFINITY)),
-  /** Whether the responding server has no users, although its data has required a login. */
-  isLoginMissing: optional(isBoolean),
   /** The data directory, if the responding server has found it empty, although its unit had data. */
   startedEmptyIn: optional(isText),
 }
 export type ClusterStatus = Shaped<typeof CLUSTER_STATUS>
-
-export const MISSING_LOGIN =
-  'this data has required a login, but is now open to every client: restart the server with --auth-file, or once with --allow-anonymous to accept that'
 
 /** In the data directory. */
 export const EMPTY_START_MARKER = 'started-empty'

@@ -11,6 +11,8 @@ export const NOT_STORED = 'SERVER_ERROR not stored'
 export const OUTCOME_UNKNOWN = 'SERVER_ERROR outcome unknown'
 /** The only line on a connection to a server that has not started. No request was read. */
 export const CANNOT_START = 'SERVER_ERROR cannot start'
+/** Begins the reason of a server that lacks the users which its data requires. It closes the connection. */
+export const REFUSES_CLIENTS = 'this server refuses clients'
 /** The reason that a numbered flush gets while its scan makes progress. */
 export const FLUSH_IS_RUNNING = 'the flush is still running'
 

@@ -1,26 +1,26 @@
 /**
- * Prevents a server started without users from exposing a cluster that requires a login.
+ * Prevents a server started without users from exposing data that requires a login.
  *
  * Each peer hello states which clients its sender admits. A server without users delays reads and
  * writes until other members have responded. It refuses all clients while some member requires a
  * login and none serves anonymous clients. Once serving, it never stops, so that users can be
  * introduced by a rolling restart.
  *
- * A marker file records that the cluster requires a login. Without it, a restarted server that
- * reaches no peer would serve local reads from its own data. If no member has users any more, the
- * first server to decide replaces its marker by a second marker, which only causes a warning.
+ * A marker file records that the data requires a login. A server with the marker refuses clients
+ * until it is started with users or with `--allow-anonymous`, or a member serves anonymous clients.
  */
 import type { Users } from '../../auth/users.ts'
 import type { Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { replaceFile } from '../../io/replace-file.ts'
-import { MISSING_LOGIN } from '../../protocol/cluster/status.ts'
+import { REFUSES_CLIENTS } from '../../protocol/memcached/error-replies.ts'
 import type { Admits } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ShardRouter } from '../shards/shards.ts'
 
 const MARKER = 'login-required'
+/** Version 0.9.0 has renamed the marker to this when it served the data without a login. */
 const DROPPED_MARKER = 'login-dropped'
 const TICK_MS = 250
 /** How long to wait for members before deciding without them. */
@@ -30,8 +30,7 @@ const TRANSFER_TICKS = 20
 /** Exceeds the maximum cluster size. */
 const HEARD_MAX = 512
 
-const REFUSED =
-  'this server refuses clients: it was started without --auth-file, but its cluster requires a login; restart it with --auth-file, or with --allow-anonymous to accept clients without a login'
+const REFUSED = `${REFUSES_CLIENTS}: it was started without --auth-file, but its data requires a login; restart it with --auth-file, or with --allow-anonymous to accept clients without a login`
 const UNDECIDED = 'no leader is known: no other member has answered since this server started'
 
 interface Options {
@@ -76,9 +75,7 @@ export class Admission {
     this.#markers = new Set(markers)
     this.#wasAnonymous = hasCluster && !this.#isMarked
     this.#isServing = options.users !== undefined || options.allowAnonymous === true
-    if (!this.#isServing) return
-    this.#setMarker(MARKER, options.users !== undefined)
-    this.#setMarker(DROPPED_MARKER, false)
+    if (this.#isServing) this.#setMarked(options.users !== undefined)
   }
 
   /** @param hasCluster Whether the data directory belongs to a cluster already. */
@@ -93,12 +90,8 @@ export class Admission {
     return this.#isServing
   }
 
-  get isLoginMissing(): boolean {
-    return this.#isServing && this.#markers.has(DROPPED_MARKER)
-  }
-
   get #isMarked(): boolean {
-    return this.#markers.has(MARKER)
+    return this.#markers.size > 0
   }
 
   get whyNotServing(): string {
@@ -151,12 +144,10 @@ export class Admission {
     const unheard = others.filter((id) => !this.#heard.has(id))
     const mayServe =
       this.#hasHeard('anybody') ||
-      (!this.#hasHeard('users') && this.#hasHeardEnough(this.#membership, unheard.length))
+      (this.whyRefused === null && this.#hasHeardEnough(this.#membership, unheard.length))
     if (!mayServe) return others.forEach(greet)
     this.#isServing = true
-    if (this.#isMarked && !this.#hasHeard('anybody')) this.#markDropped()
-    else this.#setMarker(MARKER, false)
-    if (this.isLoginMissing) this.#options.logger.warn({}, MISSING_LOGIN)
+    this.#setMarked(false)
     if (this.#hasLoggedRefusal) {
       this.#options.logger.info({}, 'serving clients now: not all other members require a login')
     }
@@ -187,7 +178,7 @@ export class Admission {
     if (++this.#ticks <= ANSWER_TICKS || this.whyRefused === null) return
     if (!this.#hasLoggedRefusal) this.#options.logger.error({}, REFUSED)
     this.#hasLoggedRefusal = true
-    this.#setMarker(MARKER, true)
+    this.#setMarked(true)
     if (raft.role !== 'leader' || this.#ticks % TRANSFER_TICKS !== 0) return
     // Load balancers send clients to the leader. But if all servers refuse clients, leadership must
     // not rotate: no leader would last long enough to remove a dead member.
@@ -196,7 +187,7 @@ export class Admission {
       const isLive = raft.progressOf(id)?.isLive(nowMs, ANSWER_TICKS * TICK_MS)
       return voter && isLive && this.#heard.get(id) === 'users'
     })
-    if (hasSuccessor) admin.transferLeadershipFrom(raft.id, 'this server refuses clients')
+    if (hasSuccessor) admin.transferLeadershipFrom(raft.id, REFUSES_CLIENTS)
   }
 
   #hasHeard(admits: Admits): boolean {
@@ -212,22 +203,15 @@ export class Admission {
     )
   }
 
-  /** A rename needs no new file, and leaves one of the two markers whatever fails. */
-  #markDropped(): void {
-    this.#markers.delete(MARKER)
-    this.#markers.add(DROPPED_MARKER)
+  #setMarked(isMarked: boolean): void {
+    if (isMarked === this.#isMarked) return
     const { io, directory } = this.#options
-    this.#writeMarker(DROPPED_MARKER, (path) => io.disk.rename(`${directory}/${MARKER}`, path))
-  }
-
-  #setMarker(name: string, isMarked: boolean): void {
-    if (isMarked === this.#markers.has(name)) return
-    if (isMarked) this.#markers.add(name)
-    else this.#markers.delete(name)
-    const { io, directory } = this.#options
-    this.#writeMarker(name, (path) =>
-      isMarked ? replaceFile(io.disk, directory, name, []) : io.disk.remove(path),
-    )
+    if (isMarked) {
+      this.#markers.add(MARKER)
+      return this.#writeMarker(MARKER, () => replaceFile(io.disk, directory, MARKER, []))
+    }
+    for (const name of this.#markers) this.#writeMarker(name, (path) => io.disk.remove(path))
+    this.#markers.clear()
   }
 
   /** A full disk must not keep a server from starting, so a failure is only logged. */

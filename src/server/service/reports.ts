@@ -70,7 +70,6 @@ export interface ReportsOptions {
   readonly serverId: () => string
   readonly heardBalancers: () => readonly HeardBalancer[]
   readonly whyNoAddress: () => string | null
-  readonly isLoginMissing: () => boolean
   readonly peerLogins: () => ReadonlyMap<string, boolean>
   readonly linkConditions: () => readonly HealthCondition[]
   /** Whether another member is known to be loading its data, or counts as silent only because it was. */
@@ -274,7 +273,6 @@ export class Reports {
       ...(this.#options.isStandalone && { isStandalone: true }),
       ...(this.openPorts.length > 0 && { openPorts: this.openPorts }),
       ...(settingWarnings.length > 0 && { settingWarnings }),
-      ...(this.#options.isLoginMissing() && { isLoginMissing: true }),
       ...(startedEmptyIn !== null && { startedEmptyIn }),
     }
   }
