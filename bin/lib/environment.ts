@@ -42,9 +42,10 @@ const TYPED_ONLY_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   export: ['--to-memcached', ...COPY_FLAGS],
 }
 
-/** Flags without a variable: the first three permit irreversible changes; the rest select actions. */
+/** Flags without a variable: the first four permit irreversible changes; the rest select actions. */
 const TYPED_ONLY = [
   '--force',
+  '--accept-outdated',
   '--overwrite',
   '--all',
   '--version',

@@ -39,6 +39,13 @@ const OLD_MEMBERS: Advice = {
     'Unless a load balancer knows of the recovery, a majority of them would keep running the old cluster.',
 }
 
+interface RecoverFlags extends ClusterFlags {
+  readonly data: string
+  readonly lost?: string
+  readonly force?: boolean
+  readonly acceptOutdated?: boolean
+}
+
 export function register(program: Command): void {
   addClusterFlags(program.command('recover'))
     .description('recover from the permanent loss of a quorum, or from damage to the only server')
@@ -52,6 +59,10 @@ export function register(program: Command): void {
       'recreate this shard without its items in an empty --data, if all of its servers are lost',
     )
     .option('--force', 'perform the recovery; otherwise only print what would be lost')
+    .option(
+      '--accept-outdated',
+      'recover even a server that has left its cluster, or was superseded',
+    )
     .addHelpText(
       'after',
       `
@@ -62,18 +73,19 @@ Examples:
   raftcached recover --data ./data/srv-7001 --force
   raftcached recover --lost 1 --data ./data/srv-7004 --force`,
     )
-    .action(async (flags: ClusterFlags & { data: string; lost?: string; force?: boolean }) => {
+    .action(async (flags: RecoverFlags) => {
       const { data, lost, force = false } = flags
       const recovering =
         lost === undefined
-          ? recoverServer(await loadLogger('recover'), data, force)
+          ? recoverServer(await loadLogger('recover'), flags)
           : recoverShard(await clusterOf(io, flags), lost, data, force)
       return recovering.catch(throwOf(data))
     })
 }
 
-async function recoverServer(log: Logger, directory: string, isForced: boolean): Promise<void> {
-  const recovery = await recover(io, log, directory, isForced)
+async function recoverServer(log: Logger, flags: RecoverFlags): Promise<void> {
+  const { data: directory, force: isForced = false, acceptOutdated } = flags
+  const recovery = await recover(io, log, directory, isForced, acceptOutdated)
   if (isForced) keepOwner(directory)
   if (recovery.losses) return printSalvage(recovery.losses, recovery.kind, directory, isForced)
   const { serverId, clusterId, newClusterId, shard, commitIndex } = recovery
@@ -82,13 +94,6 @@ async function recoverServer(log: Logger, directory: string, isForced: boolean):
   const upTo = `entry ${lastIndex} of term ${lastTerm}, written ${writtenAt}`
   const lines = [
     `server ${serverId} of ${shard ? `shard ${shard.index}, ` : ''}cluster ${clusterId}: its log ends at ${upTo}`,
-    ...(recovery.whyOutdated
-      ? [
-          printableMessage(
-            `WARNING: another machine probably has newer data: ${recovery.whyOutdated}.`,
-          ),
-        ]
-      : []),
     '',
     'Effects of recovery:',
     `  - Writes that other servers acknowledged after ${upTo} are lost.`,

@@ -72,7 +72,7 @@ export function describeRefusal(marks: DirectoryMarks, directory: string): strin
   if (mayServe(marks)) return null
   const advice = marks.superseded
     ? adviceOnSuperseded(directory)
-    : `to add it again, ${JOIN_ADVICE}; if no other machine has the data any more, run raftcached recover --data ${directory}`
+    : `to add it again, ${JOIN_ADVICE}; if no other machine has the data any more, run raftcached recover --data ${directory} --accept-outdated`
   return `${whyOutdated(marks)}: ${advice}`
 }
 

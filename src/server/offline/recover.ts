@@ -16,6 +16,7 @@ import { migrationStateOf } from '../../protocol/cluster/shard-map.ts'
 import type { ShardPosition } from '../../protocol/cluster/shard-state.ts'
 import { peerAddressOf } from '../../protocol/cluster/token.ts'
 import { PROTOCOL } from '../../protocol/cluster/versions.ts'
+import { shellWord } from '../../protocol/words.ts'
 import { carryUses } from '../cache/eviction/use-file.ts'
 import { emptiesCache } from '../keystore/emptying.ts'
 import type { StateMachine } from '../keystore/state-machine.ts'
@@ -52,8 +53,6 @@ export interface Recovery {
   readonly lastIndex: number
   readonly lastTimeMs: number
   readonly kind: ServerKind
-  /** Why the server was not allowed to serve this data; null if it was. */
-  readonly whyOutdated: string | null
   /** Whether the cache is removed, because the lost entries may have invalidated it. */
   readonly emptiesCache: boolean
   /** What damage has cost such a server; null if there is none. */
@@ -74,13 +73,16 @@ interface Survivor
 
 /**
  * @param isForced If false, this is a dry run.
- * @throws Error if the directory is in use, belongs to no cluster, or is corrupt.
+ * @param acceptsOutdated Whether to recover data without which the cluster has gone on. The new
+ *   epoch can make that data prevail over the cluster's.
+ * @throws Error if the directory is in use, belongs to no cluster, is outdated, or is corrupt.
  */
 export async function recover(
   io: Io,
   logger: Logger,
   directory: string,
   isForced: boolean,
+  acceptsOutdated = false,
 ): Promise<Recovery> {
   const { disk } = io
   if ((await disk.readFile(`${directory}/identity`)) === null) {
@@ -91,11 +93,17 @@ export async function recover(
   try {
     const { serverId, clusterId } = await loadIdentity(disk, directory, io.random)
     if (clusterId === null) throw new Error(`${directory}: the server has joined no cluster yet`)
+    const marks = await marksIn(disk, directory)
+    const why = whyOutdated(marks)
+    if (why !== null && !acceptsOutdated) {
+      throw new Error(
+        `nothing was changed, because another machine probably has newer data than ${directory} (${why}): recover that machine instead; if none has the data any more, run raftcached recover --data ${shellWord(directory)} --accept-outdated --force`,
+      )
+    }
     const options = { io, logger, directory, group: GROUP, clusterId }
     const { machine, configs, ...survivor } = await readSurvivor(options, serverId)
     const { lastTerm, lastIndex, lastTimeMs } = survivor
     const own = configs.findLast((each) => memberOf(each, serverId))
-    const marks = await marksIn(disk, directory)
     // A snapshot from after a removal has replaced every configuration that included the server.
     const member = own
       ? memberOf(own, serverId)
@@ -155,7 +163,6 @@ export async function recover(
       newClusterId,
       shard: config.shard ?? null,
       kind: serverKindIn(config),
-      whyOutdated: whyOutdated(marks),
       emptiesCache: isEmptied,
       ...survivor,
     }

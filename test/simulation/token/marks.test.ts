@@ -22,12 +22,12 @@ test.each([
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
   const askAll = async () => {
     await replaceFile(io.disk, at, name, [Buffer.from('before-join-1')])
-    const { whyOutdated } = await recover(io, logger, DATA, false)
     const lines: string[] = []
     expect((await verify(io.disk, DATA, ({ what }) => lines.push(what))).corruptionCount).toBe(0)
     expect(lines.at(-1)).toContain(why)
-    if (name === 'set-aside') return
-    expect(whyOutdated).toContain(why)
+    if (name === 'set-aside') return void (await recover(io, logger, DATA, false))
+    for (const isForced of [false, true])
+      await expect(recover(io, logger, DATA, isForced)).rejects.toThrow(why)
     expect((await confirmMoved(io, DATA)).refusal).toContain(why)
     await expect(prepareDirectory(io.disk, DATA, token?.cluster)).rejects.toThrow(why)
   }

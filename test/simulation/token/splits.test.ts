@@ -158,7 +158,7 @@ test('the old side stops as a whole, although it has gained members', async () =
   expect(superseded()).toEqual(['m1', 'm3', 'm4'])
 })
 
-test('another recovery warns of the record, clears it, and prevails', async () => {
+test('another recovery must accept the record, clears it, and prevails', async () => {
   const { machines, pass, recover } = await grown(2)
   const [first, second] = machines
   turnOff(first)
@@ -167,9 +167,9 @@ test('another recovery warns of the record, clears it, and prevails', async () =
   await pass(5_000)
   turnOff(first, second)
   const logger = { info: () => {}, warn: () => {}, error: () => {} }
-  const preview = recoverDirectory(first.host.boot(), logger, DATA, false)
+  const refusal = recoverDirectory(first.host.boot(), logger, DATA, true).catch(String)
   await pass(500)
-  expect((await preview).whyOutdated).toContain('has been recovered at m2')
+  expect(await refusal).toContain('has been recovered at m2')
   await recover(first)
   second.startAfter(0)
   await pass(5_000)

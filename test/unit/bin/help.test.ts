@@ -70,6 +70,7 @@ test('every flag names its variable, except command-line-only flags', () => {
   expect(new Set(without)).toEqual(
     new Set([
       '--force',
+      '--accept-outdated',
       '--check',
       '--cookie',
       '--add',

@@ -41,7 +41,7 @@ export class Machine extends ServerProcess {
   peerPort = PEER_PORT
   /** `--sip`, if it is given. */
   givenHost: string | undefined
-  /** Whether `raftcached recover --force` runs before the next start. */
+  /** Whether `raftcached recover --force --accept-outdated` runs before the next start. */
   needsRecovery = false
   /** Whether `raftcached moved` runs before the next start. */
   needsConfirmation = false
@@ -133,7 +133,7 @@ export class Machine extends ServerProcess {
 
   override async start(booted: Io, onFailure: (error: Error) => void): Promise<void> {
     const io = this.network.addresses.attach(this.host.name, this.peerPort, booted)
-    if (this.needsRecovery) await recover(io, this.logger(), DATA, true)
+    if (this.needsRecovery) await recover(io, this.logger(), DATA, true, true)
     this.needsRecovery = false
     if (this.needsConfirmation) await confirmMoved(io, DATA)
     this.needsConfirmation = false

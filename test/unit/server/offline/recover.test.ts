@@ -5,6 +5,7 @@ import type { Logger } from '../../../../src/io/logger.ts'
 import { OLDEST_PEER_PROTOCOL } from '../../../../src/protocol/cluster/versions.ts'
 import { INDEX_GAP } from '../../../../src/protocol/index-gap.ts'
 import { verify } from '../../../../src/server/inspect/verify.ts'
+import { markRemoved } from '../../../../src/server/log/directory-marks.ts'
 import { groupDirectory } from '../../../../src/server/log/group-directory.ts'
 import { loadIdentity, saveIdentity } from '../../../../src/server/log/identity.ts'
 import { LogStore } from '../../../../src/server/log/log-store.ts'
@@ -125,6 +126,18 @@ test('the result is intact, even if the vote file was corrupt', async () => {
       corruptionCount: 0,
     })
   }
+})
+
+test('a server that has left its cluster is recovered only if its outdated data is accepted', async () => {
+  const disk = await survivor()
+  await markRemoved(disk, DATA)
+  const { mutationCount } = disk
+  await expect(recover(offlineIo(disk), QUIET, DATA, true)).rejects.toThrow(
+    `raftcached recover --data ${DATA} --accept-outdated --force`,
+  )
+  expect(disk.mutationCount).toBe(mutationCount)
+  await recover(offlineIo(disk), QUIET, DATA, true, true)
+  await expectRecovered(disk)
 })
 
 test('CAS uniques of lost writes that a client has read are not reused', async () => {
