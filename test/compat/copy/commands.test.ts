@@ -1,12 +1,13 @@
 /** `raftcached client import --from-memcached` and `raftcached client export --to-memcached`, against a real memcached. */
 
-import { existsSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import net from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { escapeKey } from '../../../src/protocol/escaped-key.ts'
 import { chosenSeeds } from '../../simulation/harness/clusters/with-library.ts'
+import { sectionOf } from '../../support/docs/sections.ts'
 import { startStandalone } from '../../support/fixtures.ts'
 import { freePorts } from '../../support/ports.ts'
 import { seededRandom } from '../../support/random.ts'
@@ -133,6 +134,21 @@ test('--replace removes nothing for the store itself, an empty source, or a repe
   }
   expect((await copy('--replace', '--follow').ended).last?.message).toContain('--resume')
   expect(await Promise.all(['s:SIGHUP', 's:SIGINT'].map(fresh.get))).toEqual(['login', 'login'])
+})
+
+test('the copy of the Kubernetes guide deletes no session if it is repeated in a new pod', async () => {
+  const { store, copy, old, fresh } = await prepare()
+  const section = sectionOf('deployments/kubernetes', 'Move from memcached')
+  const flags = /--from-memcached \S+ (.*--follow.*)/.exec(section)?.[1]?.split(' ') ?? []
+  await old.set('s:old', '1')
+  const following = copy(...flags)
+  await following.caughtUp()
+  await fresh.set('s:new', 'login')
+  expect((await following.stop()).code).toBe(0)
+  rmSync(join(store.directory, 'memcached-import.state'))
+  const repeated = copy(...flags)
+  await expect(repeated.caughtUp()).rejects.toThrow('already has 2 keys')
+  expect(await fresh.get('s:new')).toBe('login')
 })
 
 test('it warns of sessions that keep omits, and passes on a shorter lifetime', async () => {

@@ -195,13 +195,14 @@ function chartScenarios(): void {
   })
 
   scenario('takes the sessions of memcached', async () => {
-    const [dryRun, copy = ''] = guide('Move from memcached')[0]?.split('\n') ?? []
+    const [deleteDrill, dryRun, copy = ''] = guide('Move from memcached')[0]?.split('\n') ?? []
     await apply(MEMCACHED)
     await awaitReady('memcached')
     const set = (key: string): string =>
       `printf 'set ${key} 0 3600 5\\r\\nalice\\r\\n' | nc -N $(kubectl get service memcached --output 'jsonpath={.spec.clusterIP}') 11211 | grep STORED`
     const read = (key: string): string => `kubectl exec sessions-1 -- raftcached client read ${key}`
     await until(set(EARLY))
+    await run(deleteDrill)
     expect(await run(dryRun)).toMatch(/^1 item/)
     await run(`
       {
