@@ -13,7 +13,8 @@ which override the file of --config. A -d in that file is ignored, as in Debian'
 
 -I, -M, --keep, --keep-id, --except, --except-suffix, --evict, --cache-mode and --when-full change
 the settings of raftcached config, which persist. Each takes effect when it is new or has changed,
-so a restart does not undo raftcached config. --keep none removes the prefixes of earlier starts.
+so a restart does not undo raftcached config. --keep and --keep-id only add entries, but none
+removes those that the option last named.
 In a cluster, they apply only to a cluster that this server creates. If eviction was off, it is
 turned on only by --evict, if the store is empty, or if -m is given and the items fit.
 

@@ -25,7 +25,12 @@ import {
   whyNoList,
   withoutPrefixes,
 } from './eviction-settings.ts'
-import { describeLostProtection, uncovered } from './lost-protection.ts'
+import {
+  configCommand,
+  describeLostProtection,
+  removalCommand,
+  uncovered,
+} from './lost-protection.ts'
 import type { SettingValues, WhenFull } from './settings.ts'
 import {
   persistsSessions,
@@ -73,6 +78,8 @@ export interface StoredItems {
   readonly count: number
   readonly bytes: number
 }
+
+const KEPT_LISTS: readonly ListName[] = ['keep', 'keepId']
 
 export const NO_ITEMS: StoredItems = { count: 0, bytes: 0 }
 
@@ -251,6 +258,21 @@ export function describeChanged(before: StoredSettings, after: StoredSettings): 
   return [
     ...changes,
     ...describeLostProtection(before.eviction ?? NO_EVICTION, after.eviction ?? NO_EVICTION),
+    ...KEPT_LISTS.flatMap((name) => describeStaying(name, before, after)),
+  ]
+}
+
+function describeStaying(name: ListName, before: StoredSettings, after: StoredSettings): string[] {
+  const { word } = LISTS[name]
+  const given = after.startOptions?.[name] ?? []
+  const omitted = withoutPrefixes(before.startOptions?.[name] ?? [], given)
+  const staying = omitted.filter((entry) => after.eviction?.[name]?.includes(entry))
+  if (staying.length === 0) return []
+  const command = staying.includes(ALL_KEYS)
+    ? configCommand('', word, given)
+    : removalCommand(name, staying)
+  return [
+    `--${word} no longer names ${shellWordsOf(staying)}, but those keys stay kept: to make them cache, run ${command}`,
   ]
 }
 
@@ -303,7 +325,8 @@ function mergedLists(stored: StoredSettings, options: StartOptions): EvictionLis
 
 /**
  * A changed list spares the prefixes that `raftcached config` has added, and omits those that it
- * has removed.
+ * has removed. A list of kept entries only grows, unless it is `none`: the options may be mistyped,
+ * or belong to another server than a restored backup.
  */
 function withChanges(
   current: EvictionLists,
@@ -316,7 +339,9 @@ function withChanges(
     if (!given) return list
     const recorded = record?.[name] ?? []
     const wanted = withoutPrefixes(given, withoutPrefixes(recorded, list))
-    return unionOf(wanted, withoutPrefixes(list, [...recorded, ...notAdded]))
+    const staying = KEPT_LISTS.includes(name) && given.length > 0 ? uncovered(recorded, wanted) : []
+    const replaced = withoutPrefixes(recorded, staying)
+    return unionOf(wanted, withoutPrefixes(list, [...replaced, ...notAdded]))
   })
 }
 

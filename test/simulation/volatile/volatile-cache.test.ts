@@ -277,6 +277,13 @@ describe('a change of keep', () => {
     expect(await ask('flush_all\r\n', get('session:1'))).toBe('OK VA 1 v')
   })
 
+  test('by a flag loses no session of the former flag', async () => {
+    const { ask, restart } = await startVolatile()
+    await ask(set('session:1', 'v'))
+    for (const _ of ['first', 'second']) await restart({ keep: ['cart:'] })
+    expect(await ask(get('session:1'))).toBe('VA 1 v')
+  })
+
   test('brings back no item that has become evictable', async () => {
     const { cluster, restart, ask } = await startVolatile()
     await ask(set('session:1', 'old'))

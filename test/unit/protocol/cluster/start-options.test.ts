@@ -88,8 +88,21 @@ describe('unchanged options', () => {
 
 test('a changed list spares the prefixes that raftcached config has added', () => {
   const stored = configured(FIRST, { keep: ['a:', 'b:'] })
-  expect(start(stored, { keep: ['c:'] }).eviction?.keep).toEqual(['c:', 'b:'])
+  expect(start(stored, { keep: ['c:'] }).eviction?.keep).toEqual(['c:', 'a:', 'b:'])
+  expect(start(stored, { keep: [] }).eviction?.keep).toEqual(['b:'])
   expect(start(stored, { evict: ['page:'] }).eviction?.evict).toEqual(['page:'])
+})
+
+test.each([
+  ['keep', 'a:', 'c:', ['c:', 'a:'], 'keep --remove a:'],
+  ['keep', 'all', 'c:', ['all'], 'keep c:'],
+  ['keepId', '{hex:32}', '{uuid}', ['{uuid}', '{hex:32}'], "keep-id --remove '{hex:32}'"],
+] as const)('a start only adds to %s, although it omits %s', (name, former, given, list, edit) => {
+  const stored = start({}, { [name]: [former] }, NO_ITEMS)
+  const next = start(stored, { [name]: [given] })
+  expect(next.eviction?.[name]).toEqual(list)
+  expect(describeChanged(stored, next).at(-1)).toContain(`run raftcached config ${edit}`)
+  expect(start(next, { [name]: [given] })).toEqual(next)
 })
 
 test('a changed list omits the prefixes that raftcached config has removed', () => {
