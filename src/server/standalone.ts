@@ -27,6 +27,7 @@ import {
   listsWith,
   optionNeedingEviction,
   type StartOptions,
+  type StoredItems,
   volatileFlagOf,
   withStartOptions,
 } from '../protocol/cluster/start-options.ts'
@@ -168,13 +169,18 @@ export async function lead(
   await applied()
   loggedCache?.close()
   const { items } = replica.machine
-  const flag = optionNeedingEviction(raft.config, options, items)
+  const flag = optionNeedingEviction(raft.config, options, storedItemsOf(replica))
   if (flag !== null) {
     throw new SettingError(
       `${flag === '--cache-mode' ? 'cache mode' : 'a volatile cache'} needs eviction, but the stored items were not evictable: give -m, large enough for all items, to make them evictable, or omit ${flag}`,
     )
   }
-  const asked = withStartOptions(raft.config, options, items, replica.clocks.unixMs)
+  const asked = withStartOptions(
+    raft.config,
+    options,
+    storedItemsOf(replica),
+    replica.clocks.unixMs,
+  )
   const isVolatile = options.isVolatile === true && isEvicting(asked.eviction)
   const sparesPossible = isVolatile ? options.persistsSessions === true : persistsSessions(asked)
   const cause = !isVolatile && hasDisposableCache(asked) && portWatch?.cause
@@ -218,6 +224,10 @@ export async function lead(
   replica.outliveDisk()
 }
 
+function storedItemsOf({ machine: { items }, isRestored }: Replica): StoredItems {
+  return { count: items.count, bytes: items.bytes, areRestored: isRestored }
+}
+
 /** Keeps the well-known sessions that this start would remove from the disk. */
 function withSessionsOnDisk({ state, proposer, clocks }: Replica, config: Config): Config {
   const { items } = state.machine
@@ -239,7 +249,7 @@ export async function adoptOptions(io: Io, replica: Replica, given: StartOptions
   const isCacheMode = given.isCacheMode ?? (record.isVolatile || undefined)
   const options = { ...given, isCacheMode, isVolatile: undefined, persistsSessions: undefined }
   await repeatUntilDone(io, () => {
-    const next = withStartOptions(raft.config, options, machine.items, clocks.unixMs)
+    const next = withStartOptions(raft.config, options, storedItemsOf(replica), clocks.unixMs)
     const protocol = Math.max(configProtocol(next), protocolForLists(next.eviction ?? {}))
     if (!areSameAtStart(next, raft.config)) admin.changeConfig({ ...next, protocol })
     return { isDone: areSameAtStart(next, machine.config), why: 'the settings are not logged' }

@@ -66,6 +66,24 @@ test('the start that adds the first entry keeps the well-known sessions before i
   expect(await missingItems(server.port, [...SESSIONS, 'page:1'])).toEqual(['page:1'])
 })
 
+test.each(['--volatile-cache', '--keep cart:'])(
+  'the backup of a server with -M loses no key to the starts with %s',
+  async (flags) => {
+    const server = await startStandalone('-M')
+    await storeItems(server.port, ['order:1'])
+    const backup = join(server.directory, 'backup')
+    await run(server, 'backup', backup)
+    const restored = await prepareStandalone()
+    await runCli('store', ['restore', backup, '--data', restored.data])
+    for (const _ of ['first', 'second']) {
+      await restored.start('-m64', ...flags.split(' '))
+      expect(await missingItems(restored.port, ['order:1'])).toEqual([])
+      await restored.kill('SIGTERM')
+    }
+    expect(restored.log).toContain('raftcached config evict all')
+  },
+)
+
 test('a restore brings back what its file has, and only the second start empties the cache', async () => {
   const server = await startStandalone('--keep', 'cart:')
   const keys = ['cart:1', 'sess:1', 'page:1']

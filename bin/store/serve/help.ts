@@ -16,7 +16,8 @@ the settings of raftcached config, which persist. Each takes effect when it is n
 so a restart does not undo raftcached config. --keep and --keep-id only add entries, but none
 removes those that the option last named.
 In a cluster, they apply only to a cluster that this server creates. If eviction was off, it is
-turned on only by --evict, if the store is empty, or if -m is given and the items fit.
+turned on only by --evict, if the store is empty, or if -m is given and the items fit. For a
+restored backup, -m is not enough.
 
 With --cache-mode, a new cache item does not wait for the disk.
 --volatile-cache holds only for this start, and removes the cache items that are on disk.

@@ -77,6 +77,8 @@ export interface StoredSettings extends SettingValues {
 export interface StoredItems {
   readonly count: number
   readonly bytes: number
+  /** Whether this is the first start after `raftcached restore`. */
+  readonly areRestored?: boolean
 }
 
 const KEPT_LISTS: readonly ListName[] = ['keep', 'keepId']
@@ -110,7 +112,7 @@ export function withStartOptions<T extends StoredSettings>(
     isOff &&
     options.evicts &&
     !options.evict &&
-    (asksForEviction(stored, changed) || stored.startOptions?.isEvictionDeferred === true)
+    (asksForEviction(stored, changed, items) || stored.startOptions?.isEvictionDeferred === true)
   // A list that does not fit is not recorded, so the next start tries it again.
   const merged = mergedLists(stored, options)
   const unfit = LIST_NAMES.filter((name) => whyNoList(name, merged[name] ?? []) !== null)
@@ -137,7 +139,7 @@ export function optionNeedingEviction(
 ): string | null {
   if (isEvicting(listsWith(stored, options, items))) return null
   const changed = changedOptions(stored, options)
-  if (!asksForEviction(stored, changed)) return null
+  if (!asksForEviction(stored, changed, items)) return null
   return changed.isVolatile ? volatileFlagOf(options) : changed.isCacheMode ? '--cache-mode' : null
 }
 
@@ -160,7 +162,7 @@ export function listsWith(
   // Items that were stored without eviction may be data, so none of them may have to go.
   const fits = items.count === 0 || items.bytes <= (options.ownLimitBytes ?? 0)
   const turnsOn =
-    lists.evict.length === 0 && options.evicts && fits && asksForEviction(stored, changed)
+    lists.evict.length === 0 && options.evicts && fits && asksForEviction(stored, changed, items)
   return turnsOn ? { ...lists, evict: options.evict ?? [ALL_KEYS] } : lists
 }
 
@@ -310,8 +312,14 @@ function changedOptions(stored: StoredSettings, options: StartOptions): Partial<
   return Object.fromEntries(entries)
 }
 
-function asksForEviction(stored: StoredSettings, changed: Partial<StartOptions>): boolean {
+function asksForEviction(
+  stored: StoredSettings,
+  changed: Partial<StartOptions>,
+  items: StoredItems,
+): boolean {
   if (isOfUnknownOrigin(stored)) return false
+  // The options differ from those of the backup's server, but nobody has changed them for its items.
+  if (items.areRestored && items.count > 0) return false
   if (changed.evicts || changed.isCacheMode || changed.isVolatile) return true
   return stored.startOptions?.isEvictionDeferred === true && changed.ownLimitBytes !== undefined
 }
