@@ -25,7 +25,12 @@ import {
   whyNoList,
   withoutPrefixes,
 } from './eviction-settings.ts'
-import { describeLostProtection, uncovered } from './lost-protection.ts'
+import {
+  configCommand,
+  describeLostProtection,
+  removalCommand,
+  uncovered,
+} from './lost-protection.ts'
 import type { SettingValues, WhenFull } from './settings.ts'
 import {
   persistsSessions,
@@ -72,7 +77,11 @@ export interface StoredSettings extends SettingValues {
 export interface StoredItems {
   readonly count: number
   readonly bytes: number
+  /** Whether this is the first start after `raftcached restore`. */
+  readonly areRestored?: boolean
 }
+
+const KEPT_LISTS: readonly ListName[] = ['keep', 'keepId']
 
 export const NO_ITEMS: StoredItems = { count: 0, bytes: 0 }
 
@@ -103,7 +112,7 @@ export function withStartOptions<T extends StoredSettings>(
     isOff &&
     options.evicts &&
     !options.evict &&
-    (asksForEviction(stored, changed) || stored.startOptions?.isEvictionDeferred === true)
+    (asksForEviction(stored, changed, items) || stored.startOptions?.isEvictionDeferred === true)
   // A list that does not fit is not recorded, so the next start tries it again.
   const merged = mergedLists(stored, options)
   const unfit = LIST_NAMES.filter((name) => whyNoList(name, merged[name] ?? []) !== null)
@@ -130,7 +139,7 @@ export function optionNeedingEviction(
 ): string | null {
   if (isEvicting(listsWith(stored, options, items))) return null
   const changed = changedOptions(stored, options)
-  if (!asksForEviction(stored, changed)) return null
+  if (!asksForEviction(stored, changed, items)) return null
   return changed.isVolatile ? volatileFlagOf(options) : changed.isCacheMode ? '--cache-mode' : null
 }
 
@@ -153,7 +162,7 @@ export function listsWith(
   // Items that were stored without eviction may be data, so none of them may have to go.
   const fits = items.count === 0 || items.bytes <= (options.ownLimitBytes ?? 0)
   const turnsOn =
-    lists.evict.length === 0 && options.evicts && fits && asksForEviction(stored, changed)
+    lists.evict.length === 0 && options.evicts && fits && asksForEviction(stored, changed, items)
   return turnsOn ? { ...lists, evict: options.evict ?? [ALL_KEYS] } : lists
 }
 
@@ -251,6 +260,21 @@ export function describeChanged(before: StoredSettings, after: StoredSettings): 
   return [
     ...changes,
     ...describeLostProtection(before.eviction ?? NO_EVICTION, after.eviction ?? NO_EVICTION),
+    ...KEPT_LISTS.flatMap((name) => describeStaying(name, before, after)),
+  ]
+}
+
+function describeStaying(name: ListName, before: StoredSettings, after: StoredSettings): string[] {
+  const { word } = LISTS[name]
+  const given = after.startOptions?.[name] ?? []
+  const omitted = withoutPrefixes(before.startOptions?.[name] ?? [], given)
+  const staying = omitted.filter((entry) => after.eviction?.[name]?.includes(entry))
+  if (staying.length === 0) return []
+  const command = staying.includes(ALL_KEYS)
+    ? configCommand('', word, given)
+    : removalCommand(name, staying)
+  return [
+    `--${word} no longer names ${shellWordsOf(staying)}, but those keys stay kept: to make them cache, run ${command}`,
   ]
 }
 
@@ -288,8 +312,14 @@ function changedOptions(stored: StoredSettings, options: StartOptions): Partial<
   return Object.fromEntries(entries)
 }
 
-function asksForEviction(stored: StoredSettings, changed: Partial<StartOptions>): boolean {
+function asksForEviction(
+  stored: StoredSettings,
+  changed: Partial<StartOptions>,
+  items: StoredItems,
+): boolean {
   if (isOfUnknownOrigin(stored)) return false
+  // The options differ from those of the backup's server, but nobody has changed them for its items.
+  if (items.areRestored && items.count > 0) return false
   if (changed.evicts || changed.isCacheMode || changed.isVolatile) return true
   return stored.startOptions?.isEvictionDeferred === true && changed.ownLimitBytes !== undefined
 }
@@ -303,7 +333,8 @@ function mergedLists(stored: StoredSettings, options: StartOptions): EvictionLis
 
 /**
  * A changed list spares the prefixes that `raftcached config` has added, and omits those that it
- * has removed.
+ * has removed. A list of kept entries only grows, unless it is `none`: the options may be mistyped,
+ * or belong to another server than a restored backup.
  */
 function withChanges(
   current: EvictionLists,
@@ -316,7 +347,9 @@ function withChanges(
     if (!given) return list
     const recorded = record?.[name] ?? []
     const wanted = withoutPrefixes(given, withoutPrefixes(recorded, list))
-    return unionOf(wanted, withoutPrefixes(list, [...recorded, ...notAdded]))
+    const staying = KEPT_LISTS.includes(name) && given.length > 0 ? uncovered(recorded, wanted) : []
+    const replaced = withoutPrefixes(recorded, staying)
+    return unionOf(wanted, withoutPrefixes(list, [...replaced, ...notAdded]))
   })
 }
 
