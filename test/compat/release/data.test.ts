@@ -12,6 +12,7 @@ import { Sandbox } from './sandbox.ts'
 
 const TEST_MS = 300_000
 const START_MS = 90_000
+const NAMES = Object.keys(RELEASES)
 /** A migrated key keeps its remaining lifetime, so its expiry may shift by a moment. */
 const FAR_EXPIRY = /(2099-12-31T23:59:5|2100-01-01T00:00:0)[\d.]*Z/g
 
@@ -64,8 +65,9 @@ describe.skipIf(!canRunPages())('stored data', { timeout: TEST_MS }, () => {
       expect(itemsIn(exported, facts.laterFields).filter(stays)).toEqual(expected)
     }
 
-    // Resharding takes both cores.
-    const chosen = stores.filter(({ shardCount }) => HAS_LONG_TESTS || !shardCount)
+    // CI has time only for the oldest and the newest stores, and resharding takes both cores.
+    const isInCi = release === NAMES[0] || release === NAMES.at(-1)
+    const chosen = stores.filter(({ shardCount }) => HAS_LONG_TESTS || (isInCi && !shardCount))
 
     test.each(chosen)(
       '$name opens, also with a spare server down, and after another kill',
