@@ -151,10 +151,19 @@ test('the copy of the Kubernetes guide deletes no session if it is repeated in a
   expect(await fresh.get('s:new')).toBe('login')
 })
 
-test('it warns of sessions that keep omits, and passes on a shorter lifetime', async () => {
+const KNOWN_SESSION = `memc.sess.key.${'a1'.repeat(13)}`
+
+test('it copies well-known sessions that keep omits', async () => {
+  const { copy, old, fresh } = await prepare()
+  await old.set(KNOWN_SESSION, 'v')
+  expect((await copy().ended).code).toBe(0)
+  expect(await fresh.get(KNOWN_SESSION)).toBe('v')
+})
+
+test('it warns of sessions that --prefix omits, and passes on a shorter lifetime', async () => {
   const { store, copy, old } = await prepare()
-  await Promise.all([old.set(`memc.sess.key.${'a1'.repeat(13)}`, 'v'), old.set('s:a', 'v')])
-  const following = copy('--follow')
+  await Promise.all([old.set(KNOWN_SESSION, 'v'), old.set('s:a', 'v')])
+  const following = copy('--follow', '--prefix', 's:')
   await following.caughtUp()
   await old.touch('s:a', 50)
   expect((await following.stop()).stderr).toContain('memc.sess.key. are NOT copied')
