@@ -129,6 +129,7 @@ export const COMPUTING: readonly string[] = [
  * cores themselves. The release gate runs these files last, one at a time.
  */
 export const ALONE: readonly string[] = [
+  'test/e2e/client-failover.test.ts',
   'test/e2e/clients.test.ts',
   'test/e2e/failover.test.ts',
   'test/e2e/greedy-clients.test.ts',
@@ -145,6 +146,7 @@ export const ALONE: readonly string[] = [
   'test/compat/release/token-upgrade.test.ts',
   'test/compat/release/upgrade.test.ts',
   'test/integration/io/',
+  'test/integration/server/memcached/handover.test.ts',
   'test/stress/',
   'test/unit/io/',
 ]
