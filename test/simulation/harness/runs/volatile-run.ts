@@ -3,6 +3,7 @@
  * of the lists, and growth into a cluster. The cache must open sessions, store items and expire them
  * while the disk stalls. It must hold no kept item, and return no old value.
  */
+import { persistsSessions as isPersisting } from '../../../../src/protocol/cluster/settings.ts'
 import { hasDisposableCache } from '../../../../src/server/keystore/emptying.ts'
 import { CRASH_POLICIES } from '../../../support/io/memory-disk.ts'
 import type { Dice } from '../../../support/random.ts'
@@ -164,7 +165,10 @@ export class VolatileRun {
     this.#isVolatile = isVolatile
   }
 
-  /** Without the volatile cache, locks are logged, and the stall may outlast the request timeout. */
+  /**
+   * Without the volatile cache, locks are logged, and the stall may outlast the request timeout.
+   * In cache mode, the eviction of every failed write's key would hide a lock that is left behind.
+   */
   async #stallSessionLocks(): Promise<void> {
     const standalone = this.#standalone
     const { faults } = this.#driver
@@ -172,7 +176,7 @@ export class VolatileRun {
       faults.inject('stalled disk', UNTIL_STOP)
       return () => faults.stop()
     }
-    await standalone.restart({ isVolatile: false })
+    await standalone.restart({ isVolatile: false, isCacheMode: false })
     await checkSessionLocks(standalone, stall, standalone.cluster.world.between(1_000, 12_000))
     await checkLockReadBack(standalone, stall)
   }
@@ -233,8 +237,8 @@ export class VolatileRun {
     await ask(set(staying, 'in'), set(leaving, 'in'), `delete ${leaving}\r\n`)
     const persists = await restart()
     const config = this.#standalone.server.replica?.raft.config
-    // Without the option it is cache, which the closed port has outdated.
-    const isEmptied = !persists && config !== undefined && hasDisposableCache(config)
+    // Without the setting, which outlasts the option, it is cache that the closed port has outdated.
+    const isEmptied = !persists && config && !isPersisting(config) && hasDisposableCache(config)
     const reply = await ask(`mg ${staying} v\r\nmg ${leaving} v\r\n`)
     if (reply !== (isEmptied ? 'EN EN' : 'VA 2 in EN'))
       fail('a possible session survives a restart', reply)
