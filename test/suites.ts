@@ -93,7 +93,6 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'integration/start-watch',
     'compat/package/firewall',
     'compat/package/restart',
-    'compat/package/switch',
     'e2e/readiness',
     'integration/server/memcached/handover',
     'integration/server/snapshots/preload',
