@@ -20,6 +20,7 @@ packages="
   memcached
   mmdebstrap
   netcat-openbsd
+  nftables
   nutcracker
   openssl
   php-cli
@@ -58,7 +59,7 @@ from_conda() {
 }
 from_conda helm kubernetes-helm
 if [ "${1-}" = all ]; then
-  packages="$packages catatonit containernetworking-plugins e2fsprogs lintian nftables qemu-system-x86"
+  packages="$packages catatonit containernetworking-plugins e2fsprogs lintian qemu-system-x86"
   packages="$packages php-memcache python3-celery"
   packages="$packages libplack-middleware-session-perl python3-beaker python3-cherrypy3"
   packages="$packages php-horde-cache php-horde-hashtable php-horde-memcache php-horde-sessionhandler python3-memcache"
