@@ -1,10 +1,13 @@
 /** An undisturbed overlapping restart, on a machine with systemd and the .deb. CI runs this. */
 import { describe, expect, test } from 'vitest'
+import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { canBootWith, OVERLAPPING, type System } from './debian.ts'
 import { expectExact, FUNCTIONS } from './exact-counter.ts'
 import { useFleet } from './fleet.ts'
 
-const each = describe.skipIf(!canBootWith('systemd-nspawn')).each(OVERLAPPING)
+// Each system takes minutes to install, so only the release gate boots the older one.
+const SYSTEMS = HAS_LONG_TESTS ? OVERLAPPING : OVERLAPPING.slice(-1)
+const each = describe.skipIf(!canBootWith('systemd-nspawn')).each(SYSTEMS)
 each('on systemd %s', { timeout: 900_000 }, (_: string, system: System) => {
   const boot = useFleet([], system)
   const bootServer = async () => {
