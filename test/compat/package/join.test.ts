@@ -1,4 +1,4 @@
-/** One takeover, restart, join, leave and undo on machines with systemd and the .deb. CI runs this. */
+/** One takeover, restart, join, leave and undo on machines with systemd and the .deb. */
 import { describe, expect, test } from 'vitest'
 import { programOf } from '../../support/session-samples.ts'
 import { canBootWith } from './debian.ts'
