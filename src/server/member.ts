@@ -71,7 +71,7 @@ export class Member {
   constructor(options: MemberOptions, found: Found) {
     const { token, ownAddress, protocol = PROTOCOL, timing = DEFAULT_TIMING } = options
     const state = new MemberState(options, found)
-    const speaker = { ...state.self, protocol, admits: () => options.admission.admits }
+    const speaker = { ...state.self, protocol, access: () => options.admission.access }
     this.#options = options
     this.#protocol = protocol
     this.#timing = timing
@@ -257,7 +257,7 @@ export class Member {
       histories: this.#histories,
       onHello: (hello) => {
         this.#addressBook.heardAt(hello)
-        options.admission.onHello(hello.from, hello.admits)
+        options.admission.onHello(hello.from, hello)
       },
       onOther: (text, from) => {
         options.gateway.relay?.addCandidate(from) // the addresses in the token may be outdated

@@ -162,3 +162,17 @@ test('servers without users replace the last member with users, and go on refusi
   await cluster.pass(4_000)
   for (const server of three) expect(await say(cluster, server, 'get card\r\n')).toBe(ITEM)
 })
+
+test('a new server without users refuses clients even if every member has lost its users', async () => {
+  const { cluster, spares, three } = await start(GUARDED, 1, 1)
+  const spare = spares[0] as ServerProcess
+  for (const server of three) restart(server)
+  await cluster.pass(4_000)
+  restart(spare)
+  expect(await probe(cluster, spare)).not.toMatch(/card|DELETED/)
+  expect(await say(cluster, spare, 'get card\r\n')).toMatch(REFUSAL)
+  expect(await say(cluster, three[0], 'get card\r\n')).toMatch(REFUSAL)
+  restart(three[0], { allowAnonymous: true })
+  await cluster.pass(4_000)
+  expect(await say(cluster, spare, 'get card\r\n')).toBe(ITEM)
+})

@@ -81,11 +81,15 @@ const HELLO = {
   life: isName,
   stream: isCount,
   admits: optional(oneOf(...ADMITS)),
+  /** Whether the sender's data requires a login, even if the sender has no users. Since protocol 19. */
+  isGuarded: optional(isBoolean),
   /** The sender's group ID, added by the codec; it may be that of another shard. */
   cluster: optional(isName),
 }
 /** The first message on every stream: identifies the sender, its address and the receiver. */
 export type Hello = MessageOf<PeerShapes, 'hello'>
+/** What a hello says about the logins of clients. */
+export type Access = Pick<Hello, 'admits' | 'isGuarded'>
 
 /** Session state that applies to all batches in a `Forward` message. */
 export interface SenderSession {

@@ -52,7 +52,7 @@ import { LinkChecks, type Reach } from './link-checks.ts'
 import { isDatagram, isNotice, PeerCodec, settledMsOf } from './peer-codec.ts'
 import type { StreamEnds } from './peer-lines.ts'
 import {
-  type Admits,
+  type Access,
   type Hello,
   type HistoryReport,
   isBetweenShards,
@@ -114,7 +114,7 @@ export interface PeerIdentity {
   readonly sip: string
   readonly sport: number
   readonly protocol: number
-  readonly admits?: () => Admits
+  readonly access?: () => Access
 }
 
 interface Outgoing {
@@ -487,7 +487,7 @@ export class Peers {
       sport,
       life: this.#life,
       stream: number,
-      admits: this.#advertised.admits?.(),
+      ...this.#advertised.access?.(),
       history: this.#historyFor(id),
     }
     const buffers = this.#codec?.encodeFrame(hello) ?? []

@@ -8,13 +8,14 @@
  *
  * A marker file records that the data requires a login. A server with the marker refuses clients
  * until it is started with users or with `--allow-anonymous`, or a member serves anonymous clients.
+ * Hellos report the marker too, so that a new server refuses clients even if no member has users.
  */
 import type { Users } from '../../auth/users.ts'
 import type { Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { REFUSES_CLIENTS } from '../../protocol/memcached/error-replies.ts'
-import type { Admits } from '../peers/peer-messages.ts'
+import type { Access, Admits } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ShardRouter } from '../shards/shards.ts'
@@ -53,7 +54,7 @@ export class Admission {
   /** Called when `isServing` becomes true or `whyRefused` becomes non-null. */
   onChange = () => {}
   readonly #options: Options
-  readonly #heard = new Map<ServerId, Admits>()
+  readonly #heard = new Map<ServerId, Access>()
   /** The servers in `#heard` that were members at the last update. */
   #heardMembers: readonly ServerId[] = []
   #isServing: boolean
@@ -100,18 +101,25 @@ export class Admission {
 
   /** Why connections are refused; null if they are accepted. */
   get whyRefused(): string | null {
-    return !this.#isServing && (this.#isMarked || this.#hasHeard('users')) ? REFUSED : null
+    if (this.#isServing) return null
+    const hasGuardedPeer = this.#heard.values().some(({ isGuarded }) => isGuarded)
+    return this.#isMarked || hasGuardedPeer || this.#hasHeard('users') ? REFUSED : null
   }
 
-  /** The value for this server's hellos. */
-  get admits(): Admits {
+  /** The fields for this server's hellos. */
+  get access(): Access {
+    return { admits: this.#admits, isGuarded: this.#isMarked }
+  }
+
+  get #admits(): Admits {
     if (this.#options.users) return 'users'
     return this.#isServing || (this.#wasAnonymous && !this.#isMarked) ? 'anybody' : 'nobody'
   }
 
-  onHello(id: ServerId, admits: Admits = 'anybody'): void {
+  onHello(id: ServerId, { admits = 'anybody', isGuarded }: Access): void {
     if (this.#isServing) return this.#warnOfLogin(id, admits)
-    if (this.#heard.has(id) || this.#heard.size < HEARD_MAX) this.#heard.set(id, admits)
+    const hasRoom = this.#heard.has(id) || this.#heard.size < HEARD_MAX
+    if (hasRoom) this.#heard.set(id, { admits, isGuarded })
     this.update()
     if (this.whyRefused !== null) this.onChange()
   }
@@ -151,7 +159,7 @@ export class Admission {
     if (this.#hasLoggedRefusal) {
       this.#options.logger.info({}, 'serving clients now: not all other members require a login')
     }
-    for (const [id, admits] of this.#heard) this.#warnOfLogin(id, admits)
+    for (const [id, { admits }] of this.#heard) this.#warnOfLogin(id, admits)
     this.onChange()
   }
 
@@ -185,16 +193,16 @@ export class Admission {
     const nowMs = this.#options.io.clock.monotonicMs()
     const hasSuccessor = raft.config.members.some(({ id, voter }) => {
       const isLive = raft.progressOf(id)?.isLive(nowMs, ANSWER_TICKS * TICK_MS)
-      return voter && isLive && this.#heard.get(id) === 'users'
+      return voter && isLive && this.#heard.get(id)?.admits === 'users'
     })
     if (hasSuccessor) admin.transferLeadershipFrom(raft.id, REFUSES_CLIENTS)
   }
 
   #hasHeard(admits: Admits): boolean {
-    return [...this.#heard.values()].includes(admits)
+    return this.#heard.values().some((access) => access.admits === admits)
   }
 
-  #warnOfLogin(id: ServerId, admits: Admits): void {
+  #warnOfLogin(id: ServerId, admits: Admits | undefined): void {
     if (admits !== 'users' || this.#options.users || this.#hasWarned) return
     this.#hasWarned = true
     this.#options.logger.warn(
