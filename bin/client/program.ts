@@ -203,9 +203,8 @@ Examples:
     .addHelpText(
       'after',
       `
-Saves a backup to <file>.backup, as raftcached backup does, converts it, and removes it. If the
-export is interrupted after the backup is complete, the same command resumes from that backup;
-otherwise it starts over. CAS uniques are not exported.
+Saves a backup to <file>.backup, as raftcached backup does, converts it, and removes it. An
+interrupted export starts over. CAS uniques are not exported.
 
 When exporting to standard output, the backup is kept in the temporary directory ($TMPDIR),
 and the summary is printed to standard error.
@@ -219,7 +218,7 @@ Examples:
       run(flags, () => {
         const path = fileOf(given, flags, '--to-memcached')
         if (path === null) return runCopy(io, flags)
-        return withClient(io, flags, (context, cluster) => runExport(cluster, context, path, flags))
+        return withClient(io, flags, (_, cluster) => runExport(cluster, path, flags))
       }),
     )
 

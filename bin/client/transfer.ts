@@ -76,7 +76,6 @@ export async function runImport(
 /** @returns the exit status. */
 export async function runExport(
   cluster: ClusterAccess,
-  { status }: CliContext,
   path: string,
   flags: { readonly json?: boolean; readonly force?: boolean },
 ): Promise<number> {
@@ -89,13 +88,7 @@ export async function runExport(
   const exported = isStream(destination)
     ? await exportToStream(cluster, destination)
     : await exportFile(
-        {
-          cluster: withRegularFiles(cluster),
-          path: destination.path,
-          clusterId: (await status()).cluster,
-          onResume: (backupPath, index) =>
-            note(`resuming from ${backupPath}, as of entry ${index}; remove it to start over`),
-        },
+        { cluster: withRegularFiles(cluster), path: destination.path },
         takeBackupWithProgress,
       )
   const { items, odd, index } = exported

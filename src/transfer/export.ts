@@ -1,9 +1,8 @@
 /**
  * `raftcached client export`: writes all items of a cluster, as of one log index, as JSON Lines.
  *
- * It takes a backup from a server and converts it. The backup stays next to the output until all
- * lines are written, so an interrupted export resumes with the same items; if the backup was
- * incomplete, it starts over.
+ * It takes a backup from a server, next to the output, and converts it. It never reuses the backup
+ * of an interrupted export, whose items may be outdated.
  *
  * Items expired at that index are skipped. A pending delayed `flush_all` becomes an expiry time.
  */
@@ -19,7 +18,6 @@ import {
   KeystoreCorruptError,
   type KeystoreHeader,
   readKeystore,
-  readKeystoreHeader,
   wallTimeOf,
 } from '../server/keystore/keystore-file.ts'
 import { takeBackup } from './backup/take.ts'
@@ -29,11 +27,7 @@ import { isTransient } from './transient.ts'
 
 export interface ExportTask {
   readonly cluster: ClusterAccess
-  /** The cluster's id; null if it is not known. */
-  readonly clusterId: string | null
   readonly path: string
-  /** Called when an earlier run's backup is reused, with the backup's log index. */
-  readonly onResume: (backupPath: string, index: number) => void
 }
 
 export interface Exported {
@@ -45,21 +39,16 @@ export interface Exported {
 }
 
 export async function exportFile(task: ExportTask, take = takeBackup): Promise<Exported> {
-  const { cluster, clusterId, path, onResume } = task
+  const { cluster, path } = task
   const { disk } = cluster.io
   await disk.list(dirname(path)).catch(cantWrite(path))
   const backupPath = `${path}.backup`
-  const old = await readKeystoreHeader(disk, backupPath).catch(badBackup(backupPath))
-  if (old && clusterId !== null && old.clusterId !== clusterId) {
-    throw new FileError(
-      `${backupPath} belongs to cluster ${old.clusterId}: remove it to start over`,
-    )
+  await take(cluster, backupPath, { purpose: 'export' })
+  try {
+    return await writeLines(cluster.io, backupPath, path)
+  } finally {
+    await disk.remove(backupPath)
   }
-  if (old) onResume(backupPath, old.index)
-  else await take(cluster, backupPath, { purpose: 'export' })
-  const exported = await writeLines(cluster.io, backupPath, path)
-  await disk.remove(backupPath)
-  return exported
 }
 
 export function joinLines(lines: readonly string[]): Buffer {
@@ -128,7 +117,7 @@ function badBackup(path: string): (error: unknown) => never {
       throw new FileError(`${path} can't be read (${error.code})`)
     }
     if (!(error instanceof KeystoreCorruptError)) throw error
-    throw new FileError(`${path}: ${error.message}: remove it to start over`)
+    throw new FileError(`${path}: ${error.message}: export again`)
   }
 }
 

@@ -472,21 +472,18 @@ describe('import and export', () => {
     expect([...bytes]).toEqual([0, 255, 10, 13])
   })
 
-  test('an export resumes from the backup that an interrupted export left', async () => {
+  test('an export ignores the outdated backup that an interrupted export left', async () => {
     await client(['flush'])
     await client(['set', 'then', '1'])
     const { code } = await start(['export', 'out.jsonl', ...toCluster()]).ended
     expect(code).toBe(0)
     await storeBackup('out.jsonl.backup')
     await client(['set', 'now', '2'])
-    const resumed = await client(['export', 'out.jsonl', '--force'])
-    expect(resumed).toMatchObject({
-      code: 0,
-      stderr: expect.stringMatching(
-        /^raftcached client: resuming from out.jsonl.backup, as of entry \d+; /,
-      ),
-    })
-    expect(sortedLines('out.jsonl')).toEqual(['{"key":"then","value":"1"}'])
+    expect((await client(['export', 'out.jsonl', '--force'])).code).toBe(0)
+    expect(sortedLines('out.jsonl')).toEqual([
+      '{"key":"now","value":"2"}',
+      '{"key":"then","value":"1"}',
+    ])
     expect(readdirSync(directory)).toEqual(['out.jsonl'])
   })
 

@@ -69,18 +69,8 @@ test('an export into a non-directory is reported without mentioning --data', asy
   const path = join(directory, 'file', 'items.jsonl')
   writeFileSync(join(directory, 'file'), '')
   const cluster = { asked: [], whom: 'server', io, servers: io } as const
-  const task = { cluster, clusterId: null, path, onResume: () => {} }
+  const task = { cluster, path }
   const error = await exportFile(task).catch((error) => error)
   expect(explain(error)).toBe(`${path} can't be written (ENOTDIR)`)
-  expect(exitStatusOf(error)).toBe(EXIT.file)
-})
-
-test('an export reports an existing but unreadable backup', async () => {
-  const path = join(directory, 'items.jsonl')
-  const cluster = { asked: [], whom: 'server', io, servers: io } as const
-  const task = { cluster, clusterId: null, path, onResume: () => {} }
-  await io.disk.makeDirectory(`${path}.backup`)
-  const error = await exportFile(task).catch((error) => error)
-  expect(explain(error)).toBe(`${path}.backup can't be read (EISDIR)`)
   expect(exitStatusOf(error)).toBe(EXIT.file)
 })
