@@ -24,7 +24,7 @@ export function register(program: Command): void {
     .description("replace this machine's memcached service, and keep its sessions")
     .option(
       '--keep <prefix...>',
-      'copy and keep keys with these prefixes, besides well-known sessions (default: well-known rate limits and results)',
+      'copy and keep keys with these prefixes, besides well-known sessions, rate limits and results',
       parsePrefixes,
     )
     .option(

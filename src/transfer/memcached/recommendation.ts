@@ -143,10 +143,9 @@ function listsFor({ prefixes }: MemcachedSurvey, chosen: ChosenLists): EvictionL
     .filter(({ known }) => known && needsKeeping(known))
     .sort((a, b) => isSession(b) - isSession(a) || b.items - a.items)
   let [keep, except]: [PrefixList, PrefixList] = [[], []]
-  // The server would keep the well-known sessions anyway, as soon as it saw new ones.
-  const isAdded = ({ use, prefix }: KnownKey): boolean =>
-    !chosen.keep ||
-    (chosen.keep.length > 0 && use === 'session' && !coversPrefix(chosen.except ?? [], prefix))
+  // An operator who names one more prefix does not mean to lose the recognized keys.
+  const isAdded = ({ prefix }: KnownKey): boolean =>
+    !chosen.keep || (chosen.keep.length > 0 && !coversPrefix(chosen.except ?? [], prefix))
   for (const { known } of wanted) {
     if (!known || known.form || UNFIT_FOR_FLAG.test(known.prefix) || !isAdded(known)) continue
     const together = [known, ...logoutIndexesOf([known.prefix])]

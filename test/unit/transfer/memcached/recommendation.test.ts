@@ -109,13 +109,13 @@ test.each([[[]], [['page:1']], [[LARAVEL]], [[`sess_${HEX}`]], [[RAILS, 'session
   },
 )
 
-test('recognized sessions are kept beside chosen prefixes, unless a list says otherwise', async () => {
+test('recognized keys are kept beside chosen prefixes, unless a list says otherwise', async () => {
   const found = await surveyOf([RAILS, 'rlflx:10.0.0.1'])
   const keepFor = (chosen: ChosenLists) => recommend(found, chosen).lists.keep
-  expect(keepFor({ keep: ['cart:'] })).toEqual(['cart:', '_session_id:'])
+  expect(keepFor({ keep: ['cart:'] })).toEqual(['cart:', '_session_id:', 'rlflx:'])
   expect(keepFor({ evict: ['all'] })).toEqual(['_session_id:', 'rlflx:'])
-  expect(keepFor({ keep: ['_s'] })).toEqual(['_s'])
-  expect(keepFor({ keep: ['cart:'], except: ['_session_id:'] })).toEqual(['cart:'])
+  expect(keepFor({ keep: ['_s'] })).toEqual(['_s', 'rlflx:'])
+  expect(keepFor({ keep: ['cart:'], except: ['_session_id:', 'rlflx:'] })).toEqual(['cart:'])
   expect(keepFor({ keep: [] })).toEqual([])
 })
 
