@@ -53,7 +53,7 @@ export function differencesOf(
 function unprotectedKeys(observation: Observation, shards: readonly ObservedShard[]): Difference[] {
   const unprotected = unprotectedOf(observation, shards)
   const advice = unprotected && keepAdviceFor(unprotected)
-  return advice ? [{ server: null, ...advice }] : []
+  return advice ? [{ server: null, text: advice.text, commands: advice.commands }] : []
 }
 
 function keptLocks({ settings }: Observation): Difference[] {

@@ -4,28 +4,21 @@ import { explain } from '../admin/explain.ts'
 import { pauseText } from '../admin/format.ts'
 import { listenerText } from '../io/listen-points.ts'
 import { STAGED_SOCKET } from '../options/service-paths.ts'
-import {
-  describeList,
-  formsOf,
-  listsIn,
-  listsOf,
-  prefixesOf,
-} from '../protocol/cluster/eviction-settings.ts'
+import { formsOf, listsIn, listsOf, prefixesOf } from '../protocol/cluster/eviction-settings.ts'
 import type { Token } from '../protocol/cluster/token.ts'
 import { escapeKey } from '../protocol/escaped-key.ts'
 import type { StatLines } from '../protocol/memcached/stat-lines.ts'
 import { describeClientSettings } from '../protocol/programs/client-settings.ts'
 import { softwareOfPrefix } from '../protocol/programs/known-keys.ts'
 import { withCompanions } from '../protocol/programs/session-values.ts'
-import { counted, shellWord } from '../protocol/words.ts'
+import { counted } from '../protocol/words.ts'
 import type { GivenAddress } from '../server/discovery/token/peer-address.ts'
 import { mayServe } from '../server/log/directory-marks.ts'
-import { fateOf } from '../transfer/memcached/fates.ts'
 import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
 import { ClusterPeer, type Peer } from '../transfer/memcached/peer.ts'
-import { persistsSessionsIn, selectForJoin, selectKept } from '../transfer/memcached/selection.ts'
+import { persistsSessionsIn, selectForJoin } from '../transfer/memcached/selection.ts'
 import { scanSessions } from '../transfer/memcached/session-scan.ts'
-import { describeKeys } from '../transfer/memcached/user-groups.ts'
+import { askAboutUnknownKeys, keepArrivingKeys } from './arrival-keys.ts'
 import { markDataAside } from './data.ts'
 import { holdOfMemcached } from './holds/memcached.ts'
 import { accessByToken, prepareMembership } from './membership.ts'
@@ -174,12 +167,6 @@ async function adviseOnSoftware(
     const scan = source && (await scanSessions(run.io, source, lists))
     missed = scan?.missed ?? []
     for (const name of scan?.software ?? []) note(name)
-    if (scan?.commands.length) {
-      const keys = describeKeys(scan.missed.filter(({ known }) => known))
-      run.operator.warn(
-        `the cluster does not keep ${keys}, so a flush would remove those keys: run ${scan.commands.join('; ')}`,
-      )
-    }
   } catch {
     // Advice must not stop a join, which a cluster without a leader may need.
   }
@@ -220,31 +207,14 @@ async function startCopy(
   own: StatLines | null,
   missed: readonly SurveyedPrefix[],
 ): Promise<Transfer> {
-  const target = run.using(new ClusterPeer(accessByToken(run.io, token)))
+  const cluster = accessByToken(run.io, token)
+  const target = run.using(new ClusterPeer(cluster))
+  const before = await run.askStats(target, 'settings')
+  const keys = { lists: listsIn(before), own: own && listsIn(own), missed }
+  const guesses = [before, own].some((each) => each && persistsSessionsIn(each))
+  if (!guesses) await askAboutUnknownKeys(run.operator, keys)
+  await keepArrivingKeys(run.operator, cluster, keys)
   const settings = await run.askStats(target, 'settings')
-  const kept = selectKept(listsIn(settings))
-  const ownLists = own && listsIn(own)
-  for (const word of ownLists?.keep ?? []) {
-    if (prefixesOf([word]).every(kept.includes)) continue
-    run.operator.warn(
-      `the cluster can evict ${describeList([word])}, which this server keeps: run raftcached config keep --add ${shellWord(describeList([word]))}`,
-    )
-  }
-  for (const word of ownLists?.keepId ?? []) {
-    if (formsOf([word]).every(({ example }) => kept.includes(example))) continue
-    run.operator.warn(
-      `the cluster can evict ${describeList([word])}, which this server keeps: run raftcached config keep-id --add ${shellWord(describeList([word]))}`,
-    )
-  }
-  const guesses = [settings, own].some((each) => each && persistsSessionsIn(each))
-  const dropped = missed.filter(
-    (row) => !row.known && !(ownLists && fateOf(row, ownLists) !== 'copy'),
-  )
-  if (!guesses && dropped.length > 0) {
-    run.operator.warn(
-      `the cluster does not keep ${describeKeys(dropped)}, so those keys stay behind as cache: if they are sessions, press Ctrl-C, keep them with raftcached config on a member, and join again`,
-    )
-  }
   run.operator.say('Copying the sessions that the cluster does not have yet')
   const forms = missed.flatMap(({ known }) => (known?.form ? withCompanions(known.form) : []))
   const selection = selectForJoin(settings, own, formsOf(forms.map(escapeKey)))

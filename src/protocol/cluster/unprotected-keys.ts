@@ -16,6 +16,7 @@ import { listed } from '../words.ts'
 import {
   coversPrefix,
   type EvictionLists,
+  type ListName,
   listOfStat,
   type PrefixList,
   prefixesOf,
@@ -39,6 +40,8 @@ export interface KeepAdvice {
   readonly text: string
   /** Command lines, quoted for a shell. */
   readonly commands: readonly string[]
+  /** The entries that the commands add to the lists. */
+  readonly additions?: Partial<Record<ListName, PrefixList>>
 }
 
 const NOUNS: Partial<Record<KeyUse, string>> = {
@@ -110,14 +113,16 @@ export function keepAdviceFor(unprotected: Unprotected): KeepAdvice | null {
   const kept = missingIn(keep, wanted)
   const why = whyNoPrefixList([...keep, ...kept]) ?? whyNoPrefixList(unionOf(except, locks))
   if (why) return { text: `${what}: add them to keep, but ${why}`, commands: [] }
+  const suffixes = found.flatMap(lockSuffixesOf)
   const edits = [
     ['except --remove', tooWide],
     ['except --add', locks],
-    ['except-suffix --add', found.flatMap(lockSuffixesOf)],
+    ['except-suffix --add', suffixes],
     ['keep --add', kept],
     ['keep-id --add', forms],
   ] as const
-  return { text: what, commands: commandsFor(edits) }
+  const additions = { except: locks, exceptSuffix: suffixes, keep: kept, keepId: forms }
+  return { text: what, commands: commandsFor(edits), additions }
 }
 
 /** @returns null unless the lists keep well-known locks. */

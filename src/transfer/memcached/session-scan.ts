@@ -60,7 +60,7 @@ export function softwareIn(rows: readonly SurveyedPrefix[]): string[] {
   return rows.flatMap(({ known, partlyOf }) => known?.software ?? partlyOf ?? [])
 }
 
-function commandIfSessions(row: SurveyedPrefix): string[] {
+export function commandIfSessions(row: SurveyedPrefix): string[] {
   const entry = row.form ?? row.prefix
   if (row.known || row.isFormShared || row.isPrefixShared || entry === '') return []
   return commandsFor([[row.form ? 'keep-id --add' : 'keep --add', [escapeKey(entry)]]])

@@ -74,7 +74,7 @@ export class MachineUsers {
     const before = this.#sessions.get(key)
     const startMs = this.wallMs
     this.#sessions.delete(key)
-    const reply = await this.#ask([loggedIn ? `md ${key}` : `ms ${key} 1 T86400\r\nx`])
+    const reply = await this.ask([loggedIn ? `md ${key}` : `ms ${key} 1 T86400\r\nx`])
     world.trace(ip, () => `${loggedIn ? 'logout' : 'login'} of ${key}: ${reply}`)
     if (reply === 'refused') {
       this.stats.refusedCount++
@@ -97,7 +97,7 @@ export class MachineUsers {
   /** @returns `HD` if the port stores a session, or else `refused`, `reset`, `timeout` or an error. */
   async probe(): Promise<string> {
     const keys = [`${USER_PREFIX}probe`, ...(this.hasBareIds ? [bareId('probe')] : [])]
-    const reply = await this.#ask(keys.map((key) => `ms ${key} 1 T86400\r\nx`))
+    const reply = await this.ask(keys.map((key) => `ms ${key} 1 T86400\r\nx`))
     return reply.startsWith('HD') ? 'HD' : reply
   }
 
@@ -112,7 +112,7 @@ export class MachineUsers {
     emptiedMs = 0,
   ): Promise<void> {
     const sessions = [...this.#sessions]
-    const replies = (await reader.#ask(sessions.map(([key]) => `mg ${key} s`))).split('\r\n')
+    const replies = (await reader.ask(sessions.map(([key]) => `mg ${key} s`))).split('\r\n')
     for (const [at, [key, write]] of sessions.entries()) {
       const {
         isLogin,
@@ -138,7 +138,7 @@ export class MachineUsers {
   }
 
   /** Uses a new connection, as a PHP page does. */
-  #ask(requests: readonly string[]): Promise<string> {
+  ask(requests: readonly string[]): Promise<string> {
     return new Promise((resolve) => {
       let received = ''
       let isOpen = false

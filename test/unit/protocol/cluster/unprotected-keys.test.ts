@@ -38,6 +38,7 @@ test('names the software and the prefixes to add, but no ID', () => {
   expect(adviceOf(items)).toEqual({
     text: `keys that look like Django sessions and rate-limiter-flexible rate limits can be evicted (${DJANGO} rlflx:)`,
     commands: [`raftcached config keep --add ${DJANGO} rlflx:`],
+    additions: { except: [], exceptSuffix: [], keep: [DJANGO, 'rlflx:'], keepId: [] },
   })
 })
 

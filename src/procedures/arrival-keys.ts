@@ -1,0 +1,98 @@
+/** Makes the cluster keep what a joining machine brings along, which a flush or an outage would otherwise remove. */
+
+import { changeEviction } from '../admin/change-eviction.ts'
+import type { ClusterAccess } from '../admin/cluster.ts'
+import {
+  coversPrefix,
+  describeList,
+  type EvictionLists,
+  formsOf,
+  isEvicting,
+  LISTS,
+  type ListName,
+  type PrefixList,
+  prefixesOf,
+  unionOf,
+} from '../protocol/cluster/eviction-settings.ts'
+import { keepAdviceFor } from '../protocol/cluster/unprotected-keys.ts'
+import { fateOf } from '../transfer/memcached/fates.ts'
+import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
+import { selectKept } from '../transfer/memcached/selection.ts'
+import { commandIfSessions } from '../transfer/memcached/session-scan.ts'
+import { describeKeys } from '../transfer/memcached/user-groups.ts'
+import type { Operator } from './run.ts'
+
+const CHANGE_MS = 10_000
+/** The exceptions come first, so that no lock is ever kept. */
+const ADDED_LISTS = ['except', 'exceptSuffix', 'keep', 'keepId'] as const
+
+export interface ArrivingKeys {
+  /** The lists of the cluster. */
+  readonly lists: EvictionLists
+  /** The lists of the machine's own server; null for memcached. */
+  readonly own: EvictionLists | null
+  /** The machine's sessions and possible sessions that the cluster does not keep. */
+  readonly missed: readonly SurveyedPrefix[]
+}
+
+/** @throws Error if the operator says that keys which would stay behind are sessions. */
+export async function askAboutUnknownKeys(
+  operator: Operator,
+  { own, missed }: ArrivingKeys,
+): Promise<void> {
+  const unknown = missed.filter((row) => !row.known && !(own && fateOf(row, own) !== 'copy'))
+  if (unknown.length === 0) return
+  const keys = describeKeys(unknown)
+  const question = `The cluster does not keep ${keys}. What are they?`
+  if ((await operator.choose(question, ['cache', 'sessions'])) === 'cache')
+    return operator.warn(`the cluster does not keep ${keys}, so those keys stay behind as cache`)
+  const commands = unknown.flatMap(commandIfSessions).join('; ') || 'raftcached config keep --add'
+  throw new Error(`those sessions would be lost: run ${commands} on a member, and join again`)
+}
+
+export async function keepArrivingKeys(
+  operator: Operator,
+  cluster: ClusterAccess,
+  keys: ArrivingKeys,
+): Promise<void> {
+  const additions = additionsFor(keys)
+  for (const name of ADDED_LISTS) {
+    const prefixes = additions[name] ?? []
+    if (prefixes.length === 0) continue
+    operator.say(`Adding ${describeList(prefixes)} to the cluster's list ${LISTS[name].word}`)
+    await changeEviction(cluster, { name, how: 'add', prefixes }, CHANGE_MS, operator.note)
+  }
+}
+
+/** The entries for the recognized keys, and for those that the machine's own server keeps. Pure. */
+export function additionsFor({
+  lists,
+  own,
+  missed,
+}: ArrivingKeys): Partial<Record<ListName, PrefixList>> {
+  if (!isEvicting(lists)) return {}
+  const { keep, except = [] } = lists
+  const found = missed
+    .filter((row) => !own || fateOf(row, own) !== 'cache')
+    .flatMap(({ known }) => known ?? [])
+  const recognized = keepAdviceFor({ keep, except, found, isVolatile: false })?.additions ?? {}
+  const kept = selectKept(lists)
+  const isExcepted = (word: string): boolean =>
+    prefixesOf([word]).every((prefix) => coversPrefix(except, prefix))
+  const ownKeep = (own?.keep ?? []).filter(
+    (word) => !prefixesOf([word]).every(kept.includes) && !isExcepted(word),
+  )
+  const ownExcept = (own?.except ?? []).filter(
+    (word) =>
+      prefixesOf([word]).every((prefix) => coversPrefix(ownKeep, prefix)) && !isExcepted(word),
+  )
+  const ownForms = (own?.keepId ?? []).filter(
+    (word) => !formsOf([word]).every(({ example }) => kept.includes(example)),
+  )
+  return {
+    ...recognized,
+    except: unionOf(recognized.except ?? [], ownExcept),
+    keep: unionOf(recognized.keep ?? [], ownKeep),
+    keepId: unionOf(recognized.keepId ?? [], ownForms),
+  }
+}
