@@ -66,7 +66,7 @@ test('the start that adds the first entry keeps the well-known sessions before i
   expect(await missingItems(server.port, [...SESSIONS, 'page:1'])).toEqual(['page:1'])
 })
 
-test.each(['--volatile-cache', '--keep cart:'])(
+test.each(['--volatile-cache', '--keep cart:', '--keep cart: --cache-mode --when-full evict'])(
   'the backup of a server with -M loses no key to the starts with %s',
   async (flags) => {
     const server = await startStandalone('-M')
@@ -78,6 +78,7 @@ test.each(['--volatile-cache', '--keep cart:'])(
     for (const _ of ['first', 'second']) {
       await restored.start('-m64', ...flags.split(' '))
       expect(await missingItems(restored.port, ['order:1'])).toEqual([])
+      expect((await restored.stats('settings')).when_full).toBe('refuse')
       await restored.kill('SIGTERM')
     }
     expect(restored.log).toContain('raftcached config evict all')

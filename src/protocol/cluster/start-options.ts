@@ -96,10 +96,12 @@ export function withStartOptions<T extends StoredSettings>(
   const lists = listsWith(stored, options, items)
   const isOff = !isEvicting(lists)
   const cacheMode = changed.isCacheMode === undefined ? undefined : onOrOff(changed.isCacheMode)
+  // Without eviction, this would let cache traffic push out the restored data and sessions alike.
+  const whenFull = isOff && hasRestoredItems(items) ? undefined : changed.whenFull
   const words: [SettingName, string | undefined][] = [
     ['item-size', changed.itemSizeMax?.toString()],
     ['cache-mode', isOff ? 'off' : cacheMode],
-    ['when-full', changed.evicts === false ? 'refuse' : changed.whenFull],
+    ['when-full', changed.evicts === false ? 'refuse' : whenFull],
     ['persist-sessions', isOff ? undefined : persistWordOf(stored, options)],
   ]
   // Without a record, a first entry may be an old option that an upgrade applies again.
@@ -236,6 +238,9 @@ function commandFor(stored: StoredSettings, name: string, words = ''): string {
   // Eviction cannot end while cache mode is on.
   if (name === 'evict' && words === 'none' && stored.cacheMode)
     return 'raftcached config cache-mode off && raftcached config evict none'
+  const needsEviction = ['cache-mode on', 'when-full evict'].includes(`${name} ${words}`)
+  if (needsEviction && !isEvicting(stored.eviction))
+    return `raftcached config evict all && raftcached config ${name} ${words}`
   const isAddition = listNamed(name) && !/^(all|none)$/.test(words)
   return isAddition
     ? `raftcached config ${name} --add ${words}`
@@ -312,6 +317,10 @@ function changedOptions(stored: StoredSettings, options: StartOptions): Partial<
   return Object.fromEntries(entries)
 }
 
+function hasRestoredItems({ areRestored, count }: StoredItems): boolean {
+  return areRestored === true && count > 0
+}
+
 function asksForEviction(
   stored: StoredSettings,
   changed: Partial<StartOptions>,
@@ -319,7 +328,7 @@ function asksForEviction(
 ): boolean {
   if (isOfUnknownOrigin(stored)) return false
   // The options differ from those of the backup's server, but nobody has changed them for its items.
-  if (items.areRestored && items.count > 0) return false
+  if (hasRestoredItems(items)) return false
   if (changed.evicts || changed.isCacheMode || changed.isVolatile) return true
   return stored.startOptions?.isEvictionDeferred === true && changed.ownLimitBytes !== undefined
 }
