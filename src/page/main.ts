@@ -153,7 +153,7 @@ function howToEdit(): Tree {
   return document.body.dataset.launcher === 'npm'
     ? [
         why,
-        ' named data/users, stop the cluster, and run:',
+        ' named data/users, stop the cluster, and from then on start it with:',
         commandLine('npm start -- --auth-file data/users'),
       ]
     : [why, ', and restart the servers with --auth-file FILE.']

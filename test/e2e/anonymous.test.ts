@@ -1,12 +1,13 @@
 /** A real server that is started without --auth-file although its data requires a login. */
 
-import { renameSync, writeFileSync } from 'node:fs'
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { isOnlyStandalone } from '../../bin/lib/standalone.ts'
 import { withLogin } from '../../src/client/login.ts'
 import { writeSecret } from '../support/auth/guarded-cluster.ts'
 import { TestCluster } from '../support/cluster.ts'
+import { testDirectory } from '../support/directories.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/ports.ts'
 import { io } from '../support/processes.ts'
@@ -66,3 +67,12 @@ test('a single server without its --auth-file refuses clients, until --allow-ano
   for (const flags of [['--allow-anonymous'], []])
     expect((await readAfterRestart(...flags)).stdout).toContain('1234')
 }, 60_000)
+
+test('raftcached up refuses to start without the users that its data requires', async () => {
+  const [data, cport] = [testDirectory(), await freePorts(3)]
+  mkdirSync(join(data, `srv-${cport + 1}`))
+  writeFileSync(join(data, `srv-${cport + 1}`, 'login-required'), '')
+  const { code, stderr } = await tryCli('store', ['up', '--data', data, '--cport', `${cport}`])
+  expect(stderr).toContain('requires a login: add --auth-file')
+  expect(code).toBe(1)
+})

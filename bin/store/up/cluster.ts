@@ -20,6 +20,7 @@ import { DEFAULT_RULES } from '../../../src/options/defaults.ts'
 import type { CommandOption, UpOptions } from '../../../src/options/table.ts'
 import { optionsOf } from '../../../src/options/table.ts'
 import { type ClusterStatus, describeUnusedData } from '../../../src/protocol/cluster/status.ts'
+import { requiresLogin } from '../../../src/server/service/admission.ts'
 import { type ClusterFlags, clusterWith, readCredentials } from '../../lib/cluster-flags.ts'
 import { watchKeys, watchTls } from '../../lib/credentials/security.ts'
 import { argumentsOf, type FlagValues, forkMember } from '../../lib/fork-member.ts'
@@ -62,6 +63,7 @@ export async function up(
   await watchKeys(plain, QUIET, options)
   const { io } = await watchTls(plain, QUIET, options)
   await io.disk.makeDirectory(options.data)
+  await assertMayServe(io, options)
   const output = new LossyOutput(1, (lost) =>
     print(`lines dropped because the output was blocked: ${lost}`),
   )
@@ -93,6 +95,18 @@ export async function up(
   await ended
   await view?.end()
   exit()
+}
+
+/** The servers would start, but refuse every client. */
+async function assertMayServe({ disk }: Io, options: UpOptions & ServerPorts): Promise<void> {
+  if (options.authFile !== undefined || options.allowAnonymous) return
+  for (const port of portsOf(options)) {
+    // A new server has no directory yet.
+    if (!(await requiresLogin(disk, `${options.data}/srv-${port}`).catch(() => false))) continue
+    throw new Error(
+      `the data in ${options.data} requires a login: add --auth-file, or --allow-anonymous to accept clients without a login`,
+    )
+  }
 }
 
 async function createView(

@@ -11,7 +11,7 @@
  * Hellos report the marker too, so that a new server refuses clients even if no member has users.
  */
 import type { Users } from '../../auth/users.ts'
-import type { Io, Timer } from '../../io/io.ts'
+import type { Disk, Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { REFUSES_CLIENTS } from '../../protocol/memcached/error-replies.ts'
@@ -50,6 +50,15 @@ export interface Membership {
   readonly greet: (id: ServerId) => void
 }
 
+export async function requiresLogin(disk: Disk, directory: string): Promise<boolean> {
+  return (await markersIn(disk, directory)).length > 0
+}
+
+async function markersIn(disk: Disk, directory: string): Promise<string[]> {
+  const names = await disk.list(directory)
+  return [MARKER, DROPPED_MARKER].filter((name) => names.includes(name))
+}
+
 export class Admission {
   /** Called when `isServing` becomes true or `whyRefused` becomes non-null. */
   onChange = () => {}
@@ -81,8 +90,7 @@ export class Admission {
 
   /** @param hasCluster Whether the data directory belongs to a cluster already. */
   static async open(options: Options, hasCluster: boolean): Promise<Admission> {
-    const names = await options.io.disk.list(options.directory)
-    const markers = [MARKER, DROPPED_MARKER].filter((name) => names.includes(name))
+    const markers = await markersIn(options.io.disk, options.directory)
     return new Admission(options, markers, hasCluster)
   }
 
