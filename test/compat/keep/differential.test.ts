@@ -1,13 +1,14 @@
 /**
  * One generated site runs against memcached, and against the command that the dry run prints. The store
  * must refuse no page that memcached serves, return no outdated value, and log out no active user whom
- * memcached keeps. If the dry run warns of a second program's sessions, the operator persists them.
+ * memcached keeps. If the dry run finds keys that may be sessions, the operator persists them.
  *
  * An active user visits once in each round. The operator acts between the rounds. Both servers are
  * flushed, but only the store is restarted: a restarted memcached would excuse every logout. Only
  * one is excused: `kill -9` may lose the last fills, and a new session with an unknown prefix is a fill.
  */
 import { expect, onTestFailed, test } from 'vitest'
+import { eventually } from '../../support/eventually.ts'
 import { startStandalone } from '../../support/fixtures.ts'
 import { HAS_LONG_TESTS } from '../../support/long.ts'
 import { Dice } from '../../support/random.ts'
@@ -45,16 +46,16 @@ for (let seed = firstSeed; seed <= lastSeed; seed++) {
     const dice = new Dice(seed)
     const [later = 'Django', ...known] = dice.shuffle(KNOWN)
     const run = await move(dice, [...known.slice(0, knownCount), ...unknown])
-    expect
-      .soft(run.printed.includes('--volatile-cache'), 'the cache is volatile')
-      .toBe(knownCount > 0)
+    expect.soft(run.printed).toContain('--volatile-cache')
     expect.soft(run.flags.includes('--persist-sessions')).toBe(unknown.length > 0)
 
     if (knownCount > 0) {
       run.site.deploy(later)
       await run.round()
-      await run.operator.followAdvice()
-      expect(run.operator.adviceCount).toBeGreaterThan(0)
+      await eventually('the server keeps the new sessions', async () => {
+        const kept = await run.operator.keptPrefixes()
+        return kept.some((prefix) => APPLICATIONS[later].prefix.startsWith(prefix))
+      })
       await run.round()
       await run.operator.restart('SIGKILL')
     }
@@ -85,8 +86,8 @@ async function move(dice: Dice, applications: readonly ApplicationName[]) {
   for (let count = 0; count < ROUNDS_BEFORE_MOVE; count++)
     await theirs.serve(site.nextRound(CRAWLER_BYTES))
   const { flags: printed, output } = await dryRun(memcached.port)
-  // The operator knows that the keys in this warning are sessions.
-  const isWarned = /may be another program's\s+sessions/.test(output)
+  // The operator knows that the keys with this note are sessions.
+  const isWarned = output.includes('(may be sessions)')
   const flags = printed.map((flag) =>
     isWarned && flag === '--volatile-cache' ? '--persist-sessions' : flag,
   )
@@ -159,10 +160,9 @@ function tasksOf(
     await operator.edit('keep', '--remove', prefix)
   }
   const unkeepSessionsByMistake = async () => {
-    const dropsAll = dice.chance(0.5)
-    await operator.replaceKeep((kept) =>
-      dropsAll ? [] : kept.filter((each) => !prefix.startsWith(each)),
-    )
+    const entry = (await operator.keptPrefixes()).find((each) => prefix.startsWith(each))
+    if (dice.chance(0.5) || entry === undefined) await operator.replaceKeep(() => [])
+    else await operator.edit('keep', '--remove', entry)
     await round()
     await operator.followAdvice()
     await restart()

@@ -7,8 +7,6 @@ import { argumentsOf } from './servers.ts'
 export class Operator {
   /** The commands so far, for the report of a failure. */
   readonly history: string[] = []
-  /** How many commands of `raftcached status` were run. */
-  adviceCount = 0
   /** Whether the first action since the last round was `kill -9`. */
   hasKilledAtOnce = false
   #hasActed = false
@@ -38,9 +36,13 @@ export class Operator {
     await this.#run(['config', list, edit, prefix, '--server', this.#store.address])
   }
 
-  async replaceKeep(change: (prefixes: string[]) => string[]): Promise<void> {
+  async keptPrefixes(): Promise<string[]> {
     const { keep_prefixes: stored = '' } = await this.#store.stats('settings')
-    const prefixes = change(stored.split(',').filter((prefix) => prefix && prefix !== 'none'))
+    return stored.split(',').filter((prefix) => prefix && prefix !== 'none')
+  }
+
+  async replaceKeep(change: (prefixes: string[]) => string[]): Promise<void> {
+    const prefixes = change(await this.keptPrefixes())
     const words = prefixes.length > 0 ? prefixes : ['none']
     await this.#run(['config', 'keep', ...words, '--server', this.#store.address])
   }
@@ -49,7 +51,6 @@ export class Operator {
   async followAdvice(): Promise<void> {
     const commands = await this.#advice()
     for (const command of commands) await this.#run(argumentsOf(command))
-    this.adviceCount += commands.length
     if (commands.length > 0) expect(await this.#advice()).toEqual([])
   }
 
