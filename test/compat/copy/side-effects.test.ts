@@ -8,6 +8,7 @@ import { io as realIo } from '../../../bin/lib/io.ts'
 import { PassingError } from '../../../src/transfer/memcached/link.ts'
 import { MemcachedPeer } from '../../../src/transfer/memcached/peer.ts'
 import { startStandalone } from '../../support/fixtures.ts'
+import { runCli } from '../../support/run-cli.ts'
 import {
   binaryClient,
   prepare,
@@ -56,11 +57,12 @@ test('a logout and evicted pages after the switch fail no copy', async () => {
 })
 
 test('a copy stops if the store is emptied, and is not resumed', async () => {
-  const { copy, old, fresh } = await prepare()
+  const { copy, old, store } = await prepare()
   await fill(old, keys('s:', 20))
   const following = copy('--follow')
   await following.caughtUp()
-  await Promise.all([fresh.flush(), old.set('s:new', 'x')])
+  await runCli('client', ['flush', '--all', '--server', store.address])
+  await old.set('s:new', 'x')
   expect((await following.ended).last?.message).toContain('has lost the copied keys')
   const resumed = copy('--follow')
   await resumed.ended
