@@ -48,7 +48,9 @@ test('only the changelog and the formats mention earlier versions', () => {
 
 test('only the figures name the current version, so that a release changes no other page', () => {
   const pages = ['README.md', ...MANUAL].filter((page) => !/(performance|formats)\.md$/.test(page))
-  expect(mentionsOf(new RegExp(version.replaceAll('.', '\\.'), 'g'), pages)).toEqual([])
+  // An IP address can contain the same digits.
+  const pattern = new RegExp(`(?<![\\d.])${RegExp.escape(version)}(?!\\.?\\d)`, 'g')
+  expect(mentionsOf(pattern, pages)).toEqual([])
 })
 
 test('the design pages mention no protocol version', () => {
