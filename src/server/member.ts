@@ -71,7 +71,7 @@ export class Member {
   constructor(options: MemberOptions, found: Found) {
     const { token, ownAddress, protocol = PROTOCOL, timing = DEFAULT_TIMING } = options
     const state = new MemberState(options, found)
-    const speaker = { ...state.self, protocol, access: () => options.admission.access }
+    const speaker = { ...state.self, protocol, loginPolicy: () => options.admission.loginPolicy }
     this.#options = options
     this.#protocol = protocol
     this.#timing = timing

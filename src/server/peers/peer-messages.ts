@@ -89,7 +89,7 @@ const HELLO = {
 /** The first message on every stream: identifies the sender, its address and the receiver. */
 export type Hello = MessageOf<PeerShapes, 'hello'>
 /** What a hello says about the logins of clients. */
-export type Access = Pick<Hello, 'admits' | 'isGuarded'>
+export type LoginPolicy = Pick<Hello, 'admits' | 'isGuarded'>
 
 /** Session state that applies to all batches in a `Forward` message. */
 export interface SenderSession {

@@ -52,11 +52,11 @@ import { LinkChecks, type Reach } from './link-checks.ts'
 import { isDatagram, isNotice, PeerCodec, settledMsOf } from './peer-codec.ts'
 import type { StreamEnds } from './peer-lines.ts'
 import {
-  type Access,
   type Hello,
   type HistoryReport,
   isBetweenShards,
   type LinkCheck,
+  type LoginPolicy,
   type Notice,
   type PeerMessage,
 } from './peer-messages.ts'
@@ -114,7 +114,7 @@ export interface PeerIdentity {
   readonly sip: string
   readonly sport: number
   readonly protocol: number
-  readonly access?: () => Access
+  readonly loginPolicy?: () => LoginPolicy
 }
 
 interface Outgoing {
@@ -487,7 +487,7 @@ export class Peers {
       sport,
       life: this.#life,
       stream: number,
-      ...this.#advertised.access?.(),
+      ...this.#advertised.loginPolicy?.(),
       history: this.#historyFor(id),
     }
     const buffers = this.#codec?.encodeFrame(hello) ?? []

@@ -15,7 +15,7 @@ import type { Disk, Io, Timer } from '../../io/io.ts'
 import type { Logger } from '../../io/logger.ts'
 import { replaceFile } from '../../io/replace-file.ts'
 import { REFUSES_CLIENTS } from '../../protocol/memcached/error-replies.ts'
-import type { Access, Admits } from '../peers/peer-messages.ts'
+import type { Admits, LoginPolicy } from '../peers/peer-messages.ts'
 import type { ServerId } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { ShardRouter } from '../shards/shards.ts'
@@ -63,7 +63,7 @@ export class Admission {
   /** Called when `isServing` becomes true or `whyRefused` becomes non-null. */
   onChange = () => {}
   readonly #options: Options
-  readonly #heard = new Map<ServerId, Access>()
+  readonly #heard = new Map<ServerId, LoginPolicy>()
   /** The servers in `#heard` that were members at the last update. */
   #heardMembers: readonly ServerId[] = []
   #isServing: boolean
@@ -115,7 +115,7 @@ export class Admission {
   }
 
   /** The fields for this server's hellos. */
-  get access(): Access {
+  get loginPolicy(): LoginPolicy {
     return { admits: this.#admits, isGuarded: this.#isMarked }
   }
 
@@ -124,7 +124,7 @@ export class Admission {
     return this.#isServing || (this.#wasAnonymous && !this.#isMarked) ? 'anybody' : 'nobody'
   }
 
-  onHello(id: ServerId, { admits = 'anybody', isGuarded }: Access): void {
+  onHello(id: ServerId, { admits = 'anybody', isGuarded }: LoginPolicy): void {
     if (this.#isServing) return this.#warnOfLogin(id, admits)
     const hasRoom = this.#heard.has(id) || this.#heard.size < HEARD_MAX
     if (hasRoom) this.#heard.set(id, { admits, isGuarded })
@@ -207,7 +207,7 @@ export class Admission {
   }
 
   #hasHeard(admits: Admits): boolean {
-    return this.#heard.values().some((access) => access.admits === admits)
+    return this.#heard.values().some((policy) => policy.admits === admits)
   }
 
   #warnOfLogin(id: ServerId, admits: Admits | undefined): void {
