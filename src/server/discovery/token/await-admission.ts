@@ -56,7 +56,7 @@ export async function whyNotAdmitted(applicant: Applicant): Promise<string | nul
 
 async function whyNotAt(applicant: Applicant, choice: AddressChoice): Promise<string | null> {
   const peer = { host: choice.bound, port: applicant.ownAddress.port }
-  const joiner = { ...applicant, peer, sip: choice.advertised }
+  const joiner = { ...applicant, peer, sip: choice.advertised, isHurried: true }
   const error = await checkJoin(joiner).then(() => null, asError)
   if (!error) return null
   if (error instanceof SettingError || ('syscall' in error && !isAddressMissing(error))) throw error

@@ -65,6 +65,8 @@ export interface Joiner {
   readonly returnsTo?: string | undefined
   /** How often a test that misses an answer is made. Once is enough for a caller that retries. */
   readonly attemptCount?: number
+  /** Whether clients may be waiting, so that members which do not answer the leader are not tested. */
+  readonly isHurried?: boolean
 }
 
 class BlockedError extends Error {}
@@ -128,13 +130,16 @@ async function checkMembers(
 ): Promise<void> {
   const waiting = members.map(peerAddressOf)
   const own = addressText({ host: joiner.sip, port: joiner.peer.port })
+  let running: MemberFacts['running'] | undefined
   for (let to = waiting.shift(); to; to = waiting.shift()) {
     if (answers.has(addressText(to)) || addressText(to) === own) continue
     const answer = await checkPatiently(joiner, to, received)
     answers.set(addressText(to), answer)
+    if (answer instanceof Error || !answer.leader) continue
     // The token may name machines that are gone, and lack others.
-    if (!(answer instanceof Error) && answer.leader)
-      waiting.splice(0, waiting.length, ...answer.members.map(peerAddressOf))
+    if (joiner.isHurried && answer.server === answer.leader) running = answer.running
+    const tested = answer.members.filter(({ id }) => running?.includes(id) ?? true)
+    waiting.splice(0, waiting.length, ...tested.map(peerAddressOf))
   }
 }
 
