@@ -90,9 +90,10 @@ function defineTests() {
       [`sed -i 's/^-p 11211/-p 11311/' /etc/memcached.conf; ${RESTART}`, /^closed$/],
     ] as const
     for (const [commands, expected] of rows) {
-      await machine.run(
-        `cp /root/serve.env ${SETTINGS}; rm -f ${DROP_IN}/test.conf; systemctl daemon-reload; ${RESTART}`,
-      )
+      // With its marker, the server would refuse all clients after the row with a login.
+      await machine.run(`cp /root/serve.env ${SETTINGS}
+        rm -f ${DROP_IN}/test.conf /var/lib/raftcached-serve/login-required
+        systemctl daemon-reload; ${RESTART}`)
       expect.soft(await replyAfter(machine, commands), commands).toMatch(expected)
     }
   })
