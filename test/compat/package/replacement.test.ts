@@ -11,6 +11,7 @@ import { Bridge } from './network.ts'
 import { Visitors } from './visitors.ts'
 import { buildImage, WebMachine } from './web-machine.ts'
 
+const SETTINGS = '/etc/raftcached/serve.env'
 const TEST_MS = 1_800_000
 /** Long enough for the stopped members to be removed. */
 const SETTLE = { timeout: 60_000, interval: 1_000 }
@@ -41,9 +42,7 @@ async function replaceMachines() {
   await bridge.create()
   const debian = await buildImage(directory)
   for (const machine of older) await machine.install(debian)
-  await original.run(
-    "sed -i 's/^#RAFTCACHED_METRICS/RAFTCACHED_METRICS/' /etc/raftcached/serve.env",
-  )
+  await original.run(`sed -i 's/^#RAFTCACHED_METRICS/RAFTCACHED_METRICS/' ${SETTINGS}`)
   await first.run('raftcached takeover --yes --keep memc.sess.key. --except memc.sess.key.lock.')
   const token = await first.run('raftcached invite 2>/dev/null')
   for (const machine of [second, original]) await machine.run(`raftcached join ${token}`)
@@ -52,9 +51,11 @@ async function replaceMachines() {
   visitors.open(first, second)
 
   const image = new Container(join(directory, 'image'))
+  await original.run(`echo RAFTCACHED_JOIN_AS_COPY=1 >> ${SETTINGS}`)
   await original.powerOff()
   await image.copyFrom(original)
   await original.start()
+  await original.run(`sed -i /^RAFTCACHED_JOIN_AS_COPY/d ${SETTINGS}`)
   visitors.open(original)
   await expect.poll(() => healthyMembersAt(first), SETTLE).toEqual(addressesOf(older))
 
