@@ -66,8 +66,8 @@ function recorded(version: string): Release {
     '-m 8 --keep session: --keep-id {hex:32} --except-suffix :lock --cache-mode --when-full evict'
   const peers =
     '--peers 127.0.0.1:6101,127.0.0.1:6102,127.0.0.1:6103 --cluster-key data/cluster.key'
-  // A new cluster of later versions chooses cache leases, but an upgrade must not.
-  const settings = [`reads: ${version === '0.8.0' ? 'quorum' : 'cache-lease'}`]
+  // Only 0.9.0 has chosen cache leases for a new cluster. An upgrade must not change the choice.
+  const settings = [`reads: ${version === '0.9.0' ? 'cache-lease' : 'quorum'}`]
   const member = members(`${flags} --cluster data/cluster.token`, {
     cport: 1121,
     sport: 600,
