@@ -22,7 +22,7 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('two Debian machines', () => {
     await second.ask(`set ${express.key()} 0 0 ${express.value('').length}`, express.value(''))
     const joined = await second.joinTo(first)
     expect(joined).toContain('The cluster has 2 machines')
-    expect(joined).toContain("run raftcached config keep-id --add '{base64url:32}'")
+    expect(await first.run('raftcached config keep-id')).toContain('{base64url:32}')
     for (const machine of machines) await machine.expectSessions('raftcached', machines)
 
     expect(await first.run('raftcached leave')).toContain('The cluster has 1 machine')
