@@ -203,7 +203,7 @@ Examples:
     .addHelpText(
       'after',
       `
-Saves a backup to <file>.backup, as raftcached backup does, converts it, and removes it. An
+Saves a backup to <file>.tmp-keystore, as raftcached backup does, converts it, and removes it. An
 interrupted export starts over. CAS uniques are not exported.
 
 When exporting to standard output, the backup is kept in the temporary directory ($TMPDIR),

@@ -42,7 +42,8 @@ export async function exportFile(task: ExportTask, take = takeBackup): Promise<E
   const { cluster, path } = task
   const { disk } = cluster.io
   await disk.list(dirname(path)).catch(cantWrite(path))
-  const backupPath = `${path}.backup`
+  // This file is replaced and removed, so it must not have a name that users give to their own copies.
+  const backupPath = `${path}.tmp-keystore`
   await take(cluster, backupPath, { purpose: 'export' })
   try {
     return await writeLines(cluster.io, backupPath, path)

@@ -472,7 +472,7 @@ describe('import and export', () => {
     expect([...bytes]).toEqual([0, 255, 10, 13])
   })
 
-  test('an export ignores the outdated backup that an interrupted export left', async () => {
+  test('an export neither reads nor removes an earlier backup beside its file', async () => {
     await client(['flush'])
     await client(['set', 'then', '1'])
     const { code } = await start(['export', 'out.jsonl', ...toCluster()]).ended
@@ -484,7 +484,7 @@ describe('import and export', () => {
       '{"key":"now","value":"2"}',
       '{"key":"then","value":"1"}',
     ])
-    expect(readdirSync(directory)).toEqual(['out.jsonl'])
+    expect(readdirSync(directory)).toEqual(['out.jsonl', 'out.jsonl.backup'])
   })
 
   test('an export to standard output leaves no file', async () => {
