@@ -20,9 +20,9 @@ import type { SurveyedPrefix } from '../transfer/memcached/key-groups.ts'
 import { selectKept } from '../transfer/memcached/selection.ts'
 import { commandIfSessions } from '../transfer/memcached/session-scan.ts'
 import { describeKeys } from '../transfer/memcached/user-groups.ts'
+import { SETTING_MS } from './membership.ts'
 import type { Operator } from './run.ts'
 
-const CHANGE_MS = 10_000
 /** The exceptions come first, so that no lock is ever kept. */
 const ADDED_LISTS = ['except', 'exceptSuffix', 'keep', 'keepId'] as const
 
@@ -60,16 +60,12 @@ export async function keepArrivingKeys(
     const prefixes = additions[name] ?? []
     if (prefixes.length === 0) continue
     operator.say(`Adding ${describeList(prefixes)} to the cluster's list ${LISTS[name].word}`)
-    await changeEviction(cluster, { name, how: 'add', prefixes }, CHANGE_MS, operator.note)
+    await changeEviction(cluster, { name, how: 'add', prefixes }, SETTING_MS, operator.note)
   }
 }
 
 /** The entries for the recognized keys, and for those that the machine's own server keeps. Pure. */
-export function additionsFor({
-  lists,
-  own,
-  missed,
-}: ArrivingKeys): Partial<Record<ListName, PrefixList>> {
+function additionsFor({ lists, own, missed }: ArrivingKeys): Partial<Record<ListName, PrefixList>> {
   if (!isEvicting(lists)) return {}
   const { keep, except = [] } = lists
   const found = missed

@@ -75,7 +75,7 @@ export function accessByToken(io: Io, { key, members }: Token): ClusterAccess {
   return accessByKey(io, keyOf(key), members)
 }
 
-const SETTING_MS = 10_000
+export const SETTING_MS = 10_000
 
 /** @param request Such as `growth on`. */
 export function changeSetting(
