@@ -22,6 +22,7 @@ import type { PeerMessage } from '../peers/peer-messages.ts'
 import { memberOf, quorumValue, voterIds } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { EntryId, ServerId } from '../raft/types.ts'
+import { DEFER_MS } from './leader-reach.ts'
 import { SILENT_MS } from './membership.ts'
 
 /** How often a follower reports its disk health, and how long a report stays valid. */
@@ -221,7 +222,17 @@ export class DiskConditions {
       // After a long hang, even a voter with a slow, full or repaired disk is the better leader.
       return isAhead && isHung && stalledForMs >= graceMs
     }
-    if (!raft.transferLeadership(isEligible)) return
+    // This leader refuses writes, so even a voter with a slow or repaired disk is the better one.
+    const hasRoom = (id: ServerId) => {
+      const health = this.of(id)
+      return health?.room === 'enough' && health.owedIndex === 0 && !this.#options.isStopping(id)
+    }
+    const refusesWrites = isFull && room !== 'enough'
+    const hasBegun =
+      raft.transferLeadership(isEligible) || (refusesWrites && raft.transferLeadership(hasRoom))
+    if (!hasBegun) return
+    // If the transfer times out, this server has the longest log, and would win the election.
+    if (refusesWrites) raft.deferCampaigns(nowMs + DEFER_MS)
     if (isFull) this.#fullAgainAtMs = nowMs + this.#nextFullPauseMs(nowMs, graceMs)
     else this.#slowAgainAtMs = nowMs + againMs
     const otherwise = isFull

@@ -15,8 +15,8 @@ import { isQuorum, voterIds } from '../raft/config.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Config, ServerId } from '../raft/types.ts'
 
-/** How long a server that reaches no quorum leaves an election to the others. */
-const DEFER_MS = 2_500
+/** How long a server that is unfit to lead leaves an election to the others. */
+export const DEFER_MS = 2_500
 /** The pause after a transfer to a voter that merely reaches more members. */
 const TRANSFER_PAUSE_MS = 10_000
 /** How long acknowledgements alone keep a leader whose links have failed. It can confirm no read. */

@@ -165,3 +165,39 @@ test.each<[number[], 'keeps running' | 'restarts']>([
     expect(await machine.host.disk.list('data')).toContain('reserve')
   }
 })
+
+/** A user logs in five times a second. @returns the distinct replies. */
+async function keepLoggingIn(site: ScriptedSite, to: Machine, count: number): Promise<string[]> {
+  const replies: string[] = []
+  while (replies.length < count) {
+    replies.push(...(await send(site, to, [set('session', 'user')])))
+    await site.cluster.pass(200)
+  }
+  return [...new Set(replies)]
+}
+
+test('a full leader yields to a voter whose disk has just been slow', async () => {
+  const site = await startSite('a volatile cache', [300, 300, 300])
+  const leader = site.leader as Machine
+  for (const { host } of site.followers) host.syncDelayMs = [400, 400]
+  await keepLoggingIn(site, leader, 8)
+  for (const { host } of site.followers) host.syncDelayMs = host.usualSyncDelayMs
+  leader.host.disk.isTakenByOthers = true
+  expect(await keepLoggingIn(site, leader, 10)).toEqual(['STORED'])
+})
+
+test.each([0, 50, 100, 150, 200, 250])(
+  'a full leader is not reelected if the others stall %i ms after its disk fills',
+  async (delayMs) => {
+    const site = await startSite('a volatile cache', [4_000, 4_000, 4_000])
+    const { followers, cluster } = site
+    const leader = site.leader as Machine
+    await keepLoggingIn(site, leader, 4)
+    leader.host.disk.isTakenByOthers = true
+    for (const { host } of followers) {
+      cluster.world.after(delayMs, () => host.pause())
+      cluster.world.after(delayMs + 900, () => host.resume())
+    }
+    expect(await keepLoggingIn(site, leader, 10)).toEqual(['STORED'])
+  },
+)

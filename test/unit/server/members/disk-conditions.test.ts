@@ -25,6 +25,7 @@ function handOversIn(ms: number): number[] {
     log: { stableIndex: 9, lastIndex: 9, owedIndex: 0 },
     progressOf: (id: string) => (id === 'a' ? null : { matchIndex: 9, contactMs: nowMs }),
     transferLeadership: (isFit: (id: string) => boolean) => isFit('b'),
+    deferCampaigns: () => {},
   }
   const options = {
     raft,
