@@ -64,14 +64,20 @@ export async function keepArrivingKeys(
   }
 }
 
-/** The entries for the recognized keys, and for those that the machine's own server keeps. Pure. */
+/**
+ * The entries for the recognized keys, and for those that the machine's own server keeps. Pure.
+ * @throws Error if the cluster's lists have no room for the recognized keys.
+ */
 function additionsFor({ lists, own, missed }: ArrivingKeys): Partial<Record<ListName, PrefixList>> {
   if (!isEvicting(lists)) return {}
   const { keep, except = [] } = lists
   const found = missed
     .filter((row) => !own || fateOf(row, own) !== 'cache')
     .flatMap(({ known }) => known ?? [])
-  const recognized = keepAdviceFor({ keep, except, found, isVolatile: false })?.additions ?? {}
+  const advice = keepAdviceFor({ keep, except, found, isVolatile: false })
+  if (advice && !advice.additions)
+    throw new Error(`${advice.text}. Change the list on a member, and join again`)
+  const recognized = advice?.additions ?? {}
   const kept = selectKept(lists)
   const isExcepted = (word: string): boolean =>
     prefixesOf([word]).every((prefix) => coversPrefix(except, prefix))

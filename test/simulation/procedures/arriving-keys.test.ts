@@ -1,7 +1,10 @@
 /** A machine joins with keys that the cluster does not keep yet. */
 import { expect, test } from 'vitest'
+import { changeEviction } from '../../../src/admin/change-eviction.ts'
+import { accessByToken, serviceToken } from '../../../src/procedures/membership.ts'
 import { MEMCACHED } from '../../../src/procedures/names.ts'
 import { takeOver } from '../../../src/procedures/takeover.ts'
+import type { Token } from '../../../src/protocol/cluster/token.ts'
 import { World } from '../harness/environment/world.ts'
 import { runModelCommand } from '../harness/procedures/command.ts'
 import { bootScenario, procedureNamed } from '../harness/procedures/setup.ts'
@@ -26,7 +29,7 @@ async function boot(keys: string[]) {
     completeIn(world, 'a request', () => new MachineUsers(machine, false).ask(requests))
   await ask(keys.map((key) => `ms ${key} 1 T86400\r\nx`))
   const found = async () => (await ask(keys.map((key) => `mg ${key} s`))).match(/HD/g)?.length
-  return { machine, ask, found, join: procedureNamed('join', member) }
+  return { member, machine, ask, found, join: procedureNamed('join', member) }
 }
 
 test.each([
@@ -49,5 +52,18 @@ test('a join stops if the operator says that unknown keys are sessions', async (
   })
   expect(end, output).toBe('failure')
   expect(output).toContain("run raftcached config keep-id --add 'visitor:{hex:40}' on a member")
+  expect(await found()).toBe(3)
+})
+
+test("a join stops if the cluster's list has no room for the machine's sessions", async () => {
+  const { member, machine, found, join } = await boot(['rlflx:a', 'rlflx:b', 'rlflx:c'])
+  await runModelCommand(member, async (run) => {
+    const prefixes = Array.from({ length: 32 }, (_, index) => `site${index}:`)
+    const cluster = accessByToken(run.io, (await serviceToken(run.host)) as Token)
+    await changeEviction(cluster, { name: 'keep', how: 'replace', prefixes }, 10_000, () => {})
+  })
+  const { end, output } = await runModelCommand(machine, join)
+  expect(end, output).toBe('failure')
+  expect(output).toContain('a list has at most 32 prefixes')
   expect(await found()).toBe(3)
 })
