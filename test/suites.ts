@@ -178,6 +178,7 @@ export const ALONE_IF_LONG: readonly string[] = [
 export const NEEDS_BOTH_CORES: readonly string[] = [
   'test/compat/applications/applications.test.ts',
   'test/compat/outages/outages.test.ts',
+  'test/compat/package/three-machines.test.ts',
   'test/compat/release/data.test.ts',
   'test/e2e/http/store-node.test.ts',
   'test/e2e/resharding.test.ts',
