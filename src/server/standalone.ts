@@ -24,6 +24,7 @@ import { areSameSettings, persistsSessions } from '../protocol/cluster/settings.
 import {
   describeChanged,
   describeOverridden,
+  KEEP_SESSIONS_FIRST,
   listsWith,
   optionNeedingEviction,
   type StartOptions,
@@ -54,8 +55,7 @@ import type { SheddingRules } from './snapshots/shedding.ts'
 
 const NOTHING_KEPT =
   'no key is kept, so every restart empties the store: name the prefixes of your sessions in --keep'
-const NOTHING_VOLATILE =
-  'has no effect, because eviction is off: run raftcached config evict all, and restart'
+const NOTHING_VOLATILE = `has no effect, because eviction is off: ${KEEP_SESSIONS_FIRST} raftcached config evict all, and restart`
 const START_AS_MEMBER: Advice = {
   token: 'add --cluster FILE with the token of that cluster',
   dedicated: advise`add --join, start it with ${subcommand('addsrv')}`,

@@ -93,9 +93,9 @@ function idleVariableWarnings(flags: ResolvedFlags, hasSocketUnit: boolean): str
 export function overrideWarnings(flags: ResolvedFlags, stored: StoredSettings): string[] {
   // The options of a single server in a shell are no lasting configuration, and the next start applies changes.
   if (!isUnit() && !isInImage() && !isClustered(flags)) return []
-  return overriddenSettings(stored, startOptionsOf(flags.given)).map(({ name, command }) => {
+  return overriddenSettings(stored, startOptionsOf(flags.given)).map(({ name, remedy }) => {
     const source = sourceOf(name, flags)
-    return `${source} has no effect, because the stored setting differs: remove ${source} and restart, or run ${command}`
+    return `${source} has no effect, because the stored setting differs: remove ${source} and restart, or ${remedy}`
   })
 }
 

@@ -202,6 +202,10 @@ function differences(
   )
 }
 
+/** Precedes a command that makes every key evictable. */
+export const KEEP_SESSIONS_FIRST =
+  'protect the sessions with raftcached config keep --add PREFIX, and then run'
+
 /** One sentence for each given option that differs from the setting in force. */
 export function describeOverridden(stored: StoredSettings, options: StartOptions): string[] {
   const merged = mergedLists(stored, options)
@@ -212,18 +216,18 @@ export function describeOverridden(stored: StoredSettings, options: StartOptions
     const why = unfit.get(name)
     if (why)
       return `--${name} is not applied, because with the prefixes of raftcached config, ${why}: remove some`
-    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; update the options, or run ${commandFor(stored, name, given)}`
+    return `the options differ from the stored setting ${name}, which applies: it is "${inForce}", not "${given}"; update the options, or ${remedyFor(stored, name, given)}`
   })
 }
 
-/** The settings whose option has no effect, each with the command that applies the option. */
+/** The settings whose option has no effect, each with the advice that applies the option. */
 export function overriddenSettings(
   stored: StoredSettings,
   options: StartOptions,
-): { readonly name: string; readonly command: string }[] {
+): { readonly name: string; readonly remedy: string }[] {
   return differences(stored, options).map(([name, , given]) => ({
     name,
-    command: commandFor(stored, name, given),
+    remedy: remedyFor(stored, name, given),
   }))
 }
 
@@ -231,6 +235,12 @@ function isApplied({ eviction }: StoredSettings, options: StartOptions, setting:
   const name = listNamed(setting)
   if (!name || !options[name]?.length) return false
   return uncovered(options[name], eviction?.[name]).length === 0
+}
+
+function remedyFor(stored: StoredSettings, name: string, words = ''): string {
+  const command = commandFor(stored, name, words)
+  const exposesSessions = command.includes('config evict all') && !stored.eviction?.keep.length
+  return `${exposesSessions ? KEEP_SESSIONS_FIRST : 'run'} ${command}`
 }
 
 /** Without `--add`, the command would drop the prefixes that the option lacks. */

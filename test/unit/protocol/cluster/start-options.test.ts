@@ -181,6 +181,12 @@ test('the advice for -M ends cache mode first, because that needs eviction', () 
   )
 })
 
+test('the advice that turns eviction on protects the sessions first', () => {
+  expect(describeOverridden({}, { evicts: true, whenFull: 'evict' })).toContainEqual(
+    expect.stringMatching(/keep --add PREFIX, and then run raftcached config evict all && /),
+  )
+})
+
 describe('cache mode', () => {
   const KEEP = { keep: ['a:'] }
   const evicting = start({}, {}, NO_ITEMS)
