@@ -210,7 +210,8 @@ async function startCopy(
   const cluster = accessByToken(run.io, token)
   const target = run.using(new ClusterPeer(cluster))
   const before = await run.askStats(target, 'settings')
-  const keys = { lists: listsIn(before), own: own && listsIn(own), missed }
+  const isVolatile = before.has('volatile_cache')
+  const keys = { lists: listsIn(before), isVolatile, own: own && listsIn(own), missed }
   const guesses = [before, own].some((each) => each && persistsSessionsIn(each))
   if (!guesses) await askAboutUnknownKeys(run.operator, keys)
   await keepArrivingKeys(run.operator, cluster, keys)

@@ -1,10 +1,11 @@
 /** A machine joins with keys that the cluster does not keep yet. */
 import { expect, test } from 'vitest'
 import { changeEviction } from '../../../src/admin/change-eviction.ts'
-import { accessByToken, serviceToken } from '../../../src/procedures/membership.ts'
+import { keepArrivingKeys } from '../../../src/procedures/arrival-keys.ts'
 import { MEMCACHED } from '../../../src/procedures/names.ts'
+import { serviceAccess } from '../../../src/procedures/service.ts'
 import { takeOver } from '../../../src/procedures/takeover.ts'
-import type { Token } from '../../../src/protocol/cluster/token.ts'
+import { ALL_KEYS, type ListName } from '../../../src/protocol/cluster/eviction-settings.ts'
 import { World } from '../harness/environment/world.ts'
 import { runModelCommand } from '../harness/procedures/command.ts'
 import { bootScenario, procedureNamed } from '../harness/procedures/setup.ts'
@@ -32,6 +33,14 @@ async function boot(keys: string[]) {
   return { member, machine, ask, found, join: procedureNamed('join', member) }
 }
 
+async function setList(machine: ModelMachine, name: ListName, prefixes: string[]): Promise<void> {
+  const { end, output } = await runModelCommand(machine, async (run) => {
+    const cluster = await serviceAccess(run)
+    await changeEviction(cluster, { name, how: 'replace', prefixes }, 10_000, () => {})
+  })
+  expect(end, output).toBe('success')
+}
+
 test.each([
   ['rate limits in memcached', 'rlflx:', []],
   ['carts that its own server keeps', 'cart:', ['cart:']],
@@ -57,13 +66,40 @@ test('a join stops if the operator says that unknown keys are sessions', async (
 
 test("a join stops if the cluster's list has no room for the machine's sessions", async () => {
   const { member, machine, found, join } = await boot(['rlflx:a', 'rlflx:b', 'rlflx:c'])
-  await runModelCommand(member, async (run) => {
-    const prefixes = Array.from({ length: 32 }, (_, index) => `site${index}:`)
-    const cluster = accessByToken(run.io, (await serviceToken(run.host)) as Token)
-    await changeEviction(cluster, { name: 'keep', how: 'replace', prefixes }, 10_000, () => {})
-  })
+  await setList(
+    member,
+    'keep',
+    Array.from({ length: 32 }, (_, index) => `site${index}:`),
+  )
   const { end, output } = await runModelCommand(machine, join)
   expect(end, output).toBe('failure')
   expect(output).toContain('a list has at most 32 prefixes')
   expect(await found()).toBe(3)
+})
+
+test.each<[ListName, string[]]>([
+  ['except', ['app:cart:']],
+  ['except', ['app:c']],
+  ['exceptSuffix', [':items']],
+  ['keep', [ALL_KEYS]],
+])("the machine's list %s %j changes the class of no key of the cluster", async (name, list) => {
+  const { member, machine, ask, join } = await boot([])
+  await setList(member, 'keep', ['app:cart:'])
+  await runModelCommand(machine, (run) => takeOver(run, { keep: ['app:'], yes: true }))
+  await setList(machine, name, list)
+  const { end, output } = await runModelCommand(machine, join)
+  expect(end, output).toBe('success')
+  await ask(['ms app:cart:1:items 1\r\nx', 'ms page 1\r\nx', 'flush_all'])
+  expect(await ask(['mg app:cart:1:items', 'mg page']), output).toMatch(/^HD\s+EN/)
+})
+
+test('a join adds no first entry to a cluster whose keys all survive an outage', async () => {
+  const added: string[] = []
+  const warnings: string[] = []
+  const operator = { say: added.push.bind(added), warn: warnings.push.bind(warnings) }
+  const keys = { lists: { evict: [ALL_KEYS], keep: [] }, isVolatile: false, missed: [] }
+  const own = { evict: [ALL_KEYS], keep: ['cart:'] }
+  await keepArrivingKeys(operator as never, null as never, { ...keys, own })
+  expect(added).toEqual([])
+  expect(warnings).toEqual([expect.stringContaining('raftcached config keep --add cart:')])
 })
