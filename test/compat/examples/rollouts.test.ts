@@ -41,8 +41,8 @@ describe.skipIf(!canCreateMachines()).each(DEPLOYMENTS)('$kind', ({ machines }) 
 
   test('gets users', GUIDE_TIMEOUT, async () => {
     const section = sectionOf('guides/secure', 'Require a login')
-    const [preparation = ''] = section.split('### 2.')
-    const [install = '', restart = ''] = blocksIn('sh manual', section)
+    const [preparation = '', rollout = ''] = section.split('### 2.')
+    const [install = '', restart = ''] = blocksIn('sh manual', rollout)
     const [serverSettings = '', backupSettings = ''] = blocksIn('ini', section)
     await runOnMachines(machines, [
       SERVE,
