@@ -14,6 +14,8 @@ const PORT = 8080
 const ENDS = [2, 3, 4, 5, 6, 7]
 const SHARDS = '/key-value-store-shard'
 const KEYS = Array.from({ length: 600 }, (_, at) => `key-${at}`)
+/** A multiple of six. With all keys at once, the last writes wait for the CPU beyond their timeout. */
+const WRITES_AT_ONCE = 60
 
 const directory = makeDirectory()
 const processes = new Map<number, ChildProcess>()
@@ -86,7 +88,9 @@ longDescribe('six nodes', () => {
       expect(put, `${put.error}`).toMatchObject({ status: 201, replaced: false })
       metadata.set(key, put['causal-metadata'])
     }
-    await Promise.all(KEYS.map(put))
+    for (let start = 0; start < KEYS.length; start += WRITES_AT_ONCE) {
+      await Promise.all(KEYS.slice(start, start + WRITES_AT_ONCE).map(put))
+    }
     await expectShares(2)
     await expectKeyRows()
 
