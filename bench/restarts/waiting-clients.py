@@ -24,7 +24,8 @@ failures = []
 
 
 def key_of(number):
-    return hashlib.md5(b"%d" % number).hexdigest().encode()
+    """A takeover recognizes PHP's sessions, and keeps them."""
+    return b"memc.sess.key." + hashlib.md5(b"%d" % number).hexdigest().encode()
 
 
 async def connect():
