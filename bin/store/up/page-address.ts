@@ -40,7 +40,8 @@ export async function chooseOptionalPorts(
     else await noteIfTaken(PROXY_PORT, effect)
   }
   if (lbhport === undefined && hport !== 0) {
-    const effect = 'the load balancer has no web page. Choose another port with --lbhport'
+    const effect =
+      'only the servers have a web page. Choose another port for the load balancer with --lbhport'
     if (await noteIfTaken(BALANCER_PORT, effect)) lbhport = 0
   }
   let hasProxyHttp = hport !== 0
