@@ -6,6 +6,7 @@ import { prefixWarnings } from '../../../src/options/prefixes.ts'
 import { variableOfFlag } from '../../../src/options/table.ts'
 import { isEvicting, keptEntriesOf } from '../../../src/protocol/cluster/eviction-settings.ts'
 import {
+  KEEP_SESSIONS_FIRST,
   overriddenSettings,
   type StoredSettings,
 } from '../../../src/protocol/cluster/start-options.ts'
@@ -20,10 +21,9 @@ import { isClustered, type ResolvedFlags } from './flags.ts'
 import { listedPortWarnings } from './own-ports.ts'
 import { isRoot } from './process.ts'
 
-const EVICTION_STAYS_OFF =
-  'eviction stays off, because all stored items are kept, so writes fail while memory is full: to make the items without a kept prefix cache, run raftcached config evict all'
-const EVICTION_IS_OFF =
-  'the options differ from the stored setting evict, which applies: eviction stays off; add -M, or run raftcached config evict all'
+const TURN_EVICTION_ON = `${KEEP_SESSIONS_FIRST} raftcached config evict all`
+const EVICTION_STAYS_OFF = `eviction stays off, because all stored items are kept, so writes fail while memory is full: to make the other items cache, ${TURN_EVICTION_ON}`
+const EVICTION_IS_OFF = `the options differ from the stored setting evict, which applies: eviction stays off; add -M, or ${TURN_EVICTION_ON}`
 const FLUSH_REMOVES_KEPT =
   'a flush (flush_all) removes the kept keys too, because cache mode is off'
 
@@ -114,8 +114,13 @@ export function evictionWarnings(
 ): string[] {
   const isMember = isClustered(flags)
   const warnings: string[] = []
-  if (!isMember && !flags.disableEvictions && !flags.evict && !isEvicting(eviction))
-    warnings.push(startOptions?.isEvictionDeferred ? EVICTION_STAYS_OFF : EVICTION_IS_OFF)
+  if (!isMember && !flags.disableEvictions && !flags.evict && !isEvicting(eviction)) {
+    // `-M` would conflict with an option that needs eviction.
+    const needsEviction =
+      flags.cacheMode || flags.volatileCache || flags.persistSessions || flags.whenFull === 'evict'
+    const isOverridden = !startOptions?.isEvictionDeferred && !needsEviction
+    warnings.push(isOverridden ? EVICTION_IS_OFF : EVICTION_STAYS_OFF)
+  }
   const isVolatile =
     !isMember && isEvicting(eviction) && (flags.volatileCache || flags.persistSessions)
   if (eviction && keptEntriesOf(eviction).length > 0 && !cacheMode && !isVolatile) {
