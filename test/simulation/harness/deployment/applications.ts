@@ -54,8 +54,9 @@ export class Applications {
       if (!this.#isPaused && machines.length > 0) {
         if (this.#cached.length < ROLES_AT_ONCE) this.#cache(world.pick(machines))
         if (world.chance(0.5)) this.revokeAt(world.pick(machines))
-        if (this.#missed.size > 0) this.#read(world.pick([...this.#missed]))
       }
+      // The reads go on during a pause, so that they also meet a server which is just recovering from an outage.
+      if (this.#missed.size > 0) this.#read(world.pick([...this.#missed]))
       this.#repeat()
     })
   }
