@@ -12,6 +12,7 @@ import { runCli } from '../test/support/run-cli.ts'
 import { TestStandalone } from '../test/support/standalone.ts'
 import { TestTokenCluster } from '../test/support/token-cluster.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
+import { assertFull } from './full-cache.ts'
 import { DAY_S, Load, longestStall, SESSION_PREFIX } from './growth/load.ts'
 import { awaitIdleServers } from './idle-servers.ts'
 import { say } from './measure.ts'
@@ -111,6 +112,8 @@ async function measureCluster(limitMib: number): Promise<Column> {
     for (const server of cluster.servers) cluster.startServer(server)
     await cluster.ready(READY_MS)
   })
+  // The outage has emptied the cache.
+  await fill(await leader(), limitMib)
   await awaitIdleServers([cluster])
   return { ...(await measure(await leader())), wiped, start }
 }
@@ -121,14 +124,15 @@ async function measureFull(subject: Subject, limitMib: number): Promise<Column> 
 }
 
 async function fill({ port }: Subject, limitMib: number): Promise<void> {
-  const load = new Load({ host: '127.0.0.1', port })
+  const load = new Load({ host: '127.0.0.1', port }, 'a-')
   await load.fill(limitMib).finally(() => load.close())
 }
 
 /** Ends with a flush. The stall counts during the sets, the backup, the flush and the sets that follow. */
 async function measure({ port, pid, directory }: Subject): Promise<Column> {
   const endpoint = { host: '127.0.0.1', port }
-  const load = new Load(endpoint)
+  await assertFull(endpoint)
+  const load = new Load(endpoint, 'b-')
   const durationMs = 1_000 * flags.seconds
   const column: Column = {}
   const phases = {

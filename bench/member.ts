@@ -13,6 +13,7 @@ import { withClient } from '../test/support/items.ts'
 import { placeOf } from '../test/support/other-build.ts'
 import { TestTokenCluster } from '../test/support/token-cluster.ts'
 import { atEnd, endAll, endOnSignals } from './ending.ts'
+import { assertFull } from './full-cache.ts'
 import { awaitIdleServers } from './idle-servers.ts'
 import { say } from './measure.ts'
 import { runCommand } from './run-command.ts'
@@ -38,16 +39,19 @@ await runCommand('bench member', async () => {
   const rows = []
   for (const [build, place] of builds) {
     for (const isFull of [false, true]) {
-      const cluster = await startCluster(place, isFull)
+      const cluster = await startCluster(place)
       rows.push({
         title: `${build}, ${isFull ? 'full' : 'empty'}`,
         cluster,
+        isFull,
         results: [] as Result[],
       })
     }
   }
   for (let round = 0; round < flags.rounds; round++) {
-    for (const { title, cluster, results } of rows) {
+    for (const { title, cluster, isFull, results } of rows) {
+      // The return of a killed member empties the cache.
+      if (isFull) await fill(cluster)
       await awaitIdleServers(rows.map((row) => row.cluster))
       results.push(await measureCrash(cluster))
       process.stderr.write(`${title}: ${JSON.stringify(results.at(-1))}\n`)
@@ -69,16 +73,21 @@ interface Result {
   readonly readyMs: number
 }
 
-async function startCluster(place: Place, isFull: boolean): Promise<TestTokenCluster> {
+async function startCluster(place: Place): Promise<TestTokenCluster> {
   const cluster = new TestTokenCluster(['-m', `${flags.size}`])
   atEnd(() => cluster.stop())
   for (let count = 0; count < 3; count++) await cluster.addServer(place)
   await cluster.startAlone(['--keep', 'session:', '--cache-mode', '--when-full', 'evict'], READY_MS)
   await cluster.grow(READY_MS)
+  await withClient((await cluster.leader()).cport, (client) => client.set('session:count', '0'))
+  return cluster
+}
+
+async function fill(cluster: TestTokenCluster): Promise<void> {
   const value = 'p'.repeat(flags.valueBytes)
-  const itemCount = isFull ? (flags.size * 2 ** 20) / (flags.valueBytes + 40) : 0
-  await withClient((await cluster.leader()).cport, async (client) => {
-    await client.set('session:count', '0')
+  const itemCount = (flags.size * 2 ** 20) / (flags.valueBytes + 40)
+  const { cport } = await cluster.leader()
+  await withClient(cport, async (client) => {
     for (let first = 0; first < itemCount; first += BATCH_COUNT) {
       const sets = Array.from({ length: BATCH_COUNT }, (_, at) => {
         return `set page:${first + at} 0 0 ${value.length} noreply\r\n${value}\r\n`
@@ -87,7 +96,7 @@ async function startCluster(place: Place, isFull: boolean): Promise<TestTokenClu
     }
   })
   await cluster.ready(READY_MS)
-  return cluster
+  await assertFull({ host: '127.0.0.1', port: cport })
 }
 
 async function measureCrash(cluster: TestTokenCluster): Promise<Result> {

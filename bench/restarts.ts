@@ -22,8 +22,8 @@ const TITLES = [
   'Outage after kill -9',
 ]
 const NAMES = Object.keys(RESTARTED)
-/** The share of the memory that is replaced before each restart. */
-const CHURN_SHARE = 1 / 3
+/** The share of the memory that is written before each restart, because the last may have emptied it. */
+const WRITTEN_SHARE = 4 / 3
 
 interface Flags {
   readonly sizes: readonly number[]
@@ -66,10 +66,9 @@ async function measureRestarts(kind: Restarted, limitMib: number): Promise<strin
   const outages: Record<'SIGTERM' | 'SIGKILL', Outage[]> = { SIGTERM: [], SIGKILL: [] }
   try {
     await server.start()
-    if (!kind.isVolatile) await server.write(1)
     for (let round = 0; round < flags.rounds; round++) {
       for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-        await server.write(kind.isVolatile ? 1 : CHURN_SHARE)
+        await server.write(WRITTEN_SHARE)
         outages[signal].push(await server.restart(signal))
       }
     }

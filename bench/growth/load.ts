@@ -15,16 +15,15 @@ const PACE = { count: 60, everyMs: 20 } as const
 const VISIT_MS = 5
 export const DAY_S = 86_400
 
-let loadCount = 0
-
 export class Load {
   readonly #connection: Connection
-  /** Makes the keys differ from those of earlier loads. */
-  readonly #name = `${++loadCount}-`
+  readonly #name: string
   #count = 0
 
-  constructor(endpoint: Endpoint) {
+  /** @param name Loads with the same name write the same keys. */
+  constructor(endpoint: Endpoint, name: string) {
     this.#connection = new Connection(endpoint)
+    this.#name = name
   }
 
   async fill(limitMib: number): Promise<void> {

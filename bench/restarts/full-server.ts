@@ -90,6 +90,7 @@ export class FullServer {
   }
 
   async restart(signal: 'SIGTERM' | 'SIGKILL'): Promise<Outage> {
+    await this.#kind.dialect.assertFull?.(this.#endpoint)
     const startMs = performance.now()
     await (signal === 'SIGKILL' ? this.#killGroup() : kill(this.#child, signal))
     const stopMs = performance.now() - startMs

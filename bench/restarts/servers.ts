@@ -1,6 +1,7 @@
 /** The servers that are restarted: their command lines, and the requests that they understand. */
 import { commandPath } from '../../test/support/processes.ts'
 import { redisRequest, setRequest } from '../cache/connection.ts'
+import { assertFull } from '../full-cache.ts'
 
 export interface Dialect {
   readonly set: (key: string, value: string) => string
@@ -8,6 +9,7 @@ export interface Dialect {
   readonly lookUp: (key: string) => string
   readonly hit: string
   readonly miss: string
+  readonly assertFull?: typeof assertFull
 }
 
 export interface Restarted {
@@ -15,8 +17,6 @@ export interface Restarted {
   /** Runs in an empty directory. */
   readonly command: (port: number, limitMib: number) => string[]
   readonly dialect: Dialect
-  /** Whether a restart empties the cache. */
-  readonly isVolatile: boolean
 }
 
 const MEMCACHED: Dialect = {
@@ -25,6 +25,7 @@ const MEMCACHED: Dialect = {
   lookUp: (key) => `mg ${key}\r\n`,
   hit: 'HD',
   miss: 'EN',
+  assertFull,
 }
 
 const REDIS: Dialect = {
@@ -40,10 +41,9 @@ export const RESTARTED: Readonly<Record<string, Restarted>> = {
     title: 'Volatile cache',
     command: (port, limitMib) => [...serveCommand(port, limitMib), '--volatile-cache'],
     dialect: MEMCACHED,
-    isVolatile: true,
   },
-  cache: { title: 'Cache mode', command: serveCommand, dialect: MEMCACHED, isVolatile: false },
-  redis: { title: 'Redis', command: redisCommand, dialect: REDIS, isVolatile: false },
+  cache: { title: 'Cache mode', command: serveCommand, dialect: MEMCACHED },
+  redis: { title: 'Redis', command: redisCommand, dialect: REDIS },
 }
 
 function serveCommand(port: number, limitMib: number): string[] {

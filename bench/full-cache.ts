@@ -1,0 +1,16 @@
+/** Guards the figures of full caches. A server in cache mode empties its cache when it restarts. */
+import type { Endpoint } from './load/job.ts'
+import { ask } from './systems/programs.ts'
+
+/** `bytes` omits some overhead, which is large in a small memcached. */
+const USED_SHARE_MIN = 0.5
+
+export async function assertFull(endpoint: Endpoint): Promise<void> {
+  const reply = await ask(endpoint, 'stats\r\n', /END\r\n$/)
+  const stat = (name: string): number => Number(new RegExp(`STAT ${name} (\\d+)`).exec(reply)?.[1])
+  const [bytes, limitBytes] = [stat('bytes'), stat('limit_maxbytes')]
+  if (bytes >= USED_SHARE_MIN * limitBytes) return
+  throw new Error(
+    `the cache at port ${endpoint.port} holds only ${bytes} of ${limitBytes} bytes: fill it before the measurement`,
+  )
+}
