@@ -121,7 +121,8 @@ function defineTests() {
     ).toBe(true)
     await front.run('raftcached config cache-mode off')
     expect(await outlasts(stopAndRevoke)).toBe(true)
-    await front.run('raftcached config cache-mode on')
+    // The cache still has Bob's outdated token. A new session with that token would end when the item expires.
+    await front.run('raftcached config cache-mode on; raftcached client flush')
     expect(await outlasts(stopAndRevoke)).toBe(false)
   })
 
