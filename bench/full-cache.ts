@@ -1,4 +1,4 @@
-/** Guards the figures of full caches. A server in cache mode empties its cache when it restarts. */
+/** Guards the figures of full caches. In cache mode, a restart that closes the port empties the cache. */
 import type { Endpoint } from './load/job.ts'
 import { ask } from './systems/programs.ts'
 
