@@ -51,9 +51,7 @@ export const removeFormerId: FindRemedy = (site) => {
 export const recoverAfterDemotions: FindRemedy = (site) => {
   const survivor = mostAdvanced(site)
   const voters = newestVoters(site)
-  const emptied = site.machines.filter(
-    ({ id, lostIds }) => id === null && voters.some((voter) => lostIds.has(voter)),
-  )
+  const emptied = site.machines.filter(({ lostIds }) => voters.some((voter) => lostIds.has(voter)))
   // If the stopped machines return before the leader steps down, its last entry no longer names them.
   const { raft, machine: applied } = survivor?.replica ?? {}
   const hasDemoted = raft?.config.stopped?.length || applied?.config.stopped?.length
@@ -61,7 +59,8 @@ export const recoverAfterDemotions: FindRemedy = (site) => {
   return () => {
     for (const machine of site.machines) {
       machine.needsRecovery = machine === survivor
-      machine.needsSettingAside = machine !== survivor && !emptied.includes(machine)
+      // An emptied machine has a new ID if the leader has admitted it before stepping down.
+      machine.needsSettingAside = machine !== survivor && machine.id !== null
       machine.token = site.token
       machine.kill(machine === survivor ? 100 : 3_000)
     }
