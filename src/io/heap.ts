@@ -17,6 +17,7 @@ const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 12 * MIB } as const
  * A forced collection of the whole heap stops the process for 1 to 4 ms per MiB, and followers suspect
  * a leader after 180 ms. With a larger heap, the buffers of ongoing traffic are left to V8, which
  * collects in short steps. The calls of `collectGarbage` that return memory have no such limit.
+ * If V8 has begun such a collection, it finishes that one first, which can double the pause.
  */
 const FORCED_HEAP_BYTES_MAX = 30 * MIB
 const CHECK_MS = { busy: 50, idle: 2_000 } as const
