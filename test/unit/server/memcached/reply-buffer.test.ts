@@ -124,6 +124,9 @@ describe('written data', () => {
   })
 
   test('retains no excess memory while it waits', () => {
+    // Begin a new buffer pool. Earlier tests may have left so little that the copies would span two.
+    const { buffer: usedPool } = Buffer.allocUnsafe(1)
+    while (Buffer.allocUnsafe(1).buffer === usedPool);
     const buffer = new ReplyBuffer()
     const { stream, chunks } = streamThat(false)
     for (let count = 0; count < 1_000; count++) {
