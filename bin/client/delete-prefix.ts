@@ -1,11 +1,13 @@
 /**
  * Runs `raftcached client delete --prefix`, which lists the keys with a prefix and deletes each.
  */
+
 import { InvalidArgumentError } from 'commander'
 import { StoreError } from '../../src/client/errors.ts'
 import { IS_LISTED } from '../../src/client/list-keys.ts'
 import type { Io } from '../../src/io/io.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
+import { countText } from '../../src/protocol/words.ts'
 import { printProgress } from '../lib/output.ts'
 import { assertNoPattern, type CliContext, callOptions, keysWith } from './commands.ts'
 import { printKeys } from './keys.ts'
@@ -98,5 +100,5 @@ async function deleteKeys(
 }
 
 function keysText(count: number): string {
-  return `${count.toLocaleString('en-US')} ${count === 1 ? 'key' : 'keys'}`
+  return `${countText(count)} ${count === 1 ? 'key' : 'keys'}`
 }

@@ -3,9 +3,11 @@
  * with stores that have a manager and storage nodes. Replies name the leader of the key's shard,
  * such as `server3`.
  */
+
 import { shardOf } from '../../src/client/placing.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable, valueJson } from '../../src/protocol/printable.ts'
+import { compareNumbered } from '../../src/protocol/words.ts'
 import { type CliCommand, type CliContext, callOptions, keyAndValue } from './commands.ts'
 import { UsageError } from './outcome.ts'
 import { type CliReply, done, noSuchKey } from './reply.ts'
@@ -83,9 +85,7 @@ export function serverNameOf(
   key: string,
 ): string | null {
   const owner = shards.length > 1 ? shards[shardOf(key, shards)]?.leader : leader
-  const inOrder = [...members].sort(
-    (a, b) => a.cport - b.cport || a.cip.localeCompare(b.cip, 'en', { numeric: true }),
-  )
+  const inOrder = [...members].sort((a, b) => a.cport - b.cport || compareNumbered(a.cip, b.cip))
   const at = inOrder.findIndex(({ id }) => id === owner)
   return at === -1 ? null : `server${at + 1}`
 }

@@ -8,6 +8,7 @@ import { textOf } from '../../src/protocol/latin1.ts'
 import type { StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableKey, printableMessage } from '../../src/protocol/printable.ts'
 import { withoutIds } from '../../src/protocol/programs/hidden-ids.ts'
+import { countText } from '../../src/protocol/words.ts'
 import type { SurveyedPrefix } from '../../src/transfer/memcached/key-groups.ts'
 import type { SessionScan } from '../../src/transfer/memcached/session-scan.ts'
 import { nameOfRow } from '../../src/transfer/memcached/survey-report.ts'
@@ -23,16 +24,16 @@ const KIND_COLUMNS = 6
 
 export function linesOfUsage(usage: ClusterUsage): string[] {
   const { items, bytes, isSampled, examinedItems, prefixes, largest } = usage
-  const total = `${countOf(items)} ${items === 1 ? 'item takes' : 'items take'} ${shortSizeText(bytes)}.`
+  const total = `${countText(items)} ${items === 1 ? 'item takes' : 'items take'} ${shortSizeText(bytes)}.`
   if (items === 0) return [total]
-  const sampled = ` The figures below are estimated from a sample of ${countOf(examinedItems)}.`
+  const sampled = ` The figures below are estimated from a sample of ${countText(examinedItems)}.`
   return [
     isSampled ? total + sampled : total,
     '',
     lineOf(['items', 'memory'], '', 'prefix'),
     ...prefixes.map((row) => {
       const name = row.prefix === '' ? '(other keys)' : printableKey(keyBytes(row.prefix))
-      return lineOf([countOf(row.items), shortSizeText(row.bytes)], kindOf(row), name)
+      return lineOf([countText(row.items), shortSizeText(row.bytes)], kindOf(row), name)
     }),
     '',
     lineOf(['', 'value'], '', isSampled ? 'largest items of the sample' : 'largest items'),
@@ -58,7 +59,7 @@ export function linesOfScan(
   const indented = (lines: readonly string[]): string[] =>
     lines.map((line) => `  ${withFlags(line, clusterFlags)}`)
   const rowLine = (kind: string) => (row: SurveyedPrefix) =>
-    lineOf([countOf(row.items), shortSizeText(row.bytes)], kind, printableMessage(nameOfRow(row)))
+    lineOf([countText(row.items), shortSizeText(row.bytes)], kind, printableMessage(nameOfRow(row)))
   const allKept = [
     'A scan of all keys has found no session that is not kept. It can miss those of a program that we do not know, which raftcached usage --cookie usually finds.',
     ...(settings.has('persist_sessions') ? [SWITCH] : []),
@@ -95,8 +96,4 @@ function lineOf(numbers: readonly string[], kind: string, name: string): string 
 
 function kindOf({ isKept }: { readonly isKept: boolean }): string {
   return isKept ? 'kept' : 'cached'
-}
-
-function countOf(count: number): string {
-  return count.toLocaleString('en-US')
 }

@@ -21,7 +21,7 @@ import {
   quorumSize,
 } from '../protocol/cluster/status.ts'
 import { OLDEST_PEER_RELEASE } from '../protocol/cluster/versions.ts'
-import { listed } from '../protocol/words.ts'
+import { compareNumbered, listed } from '../protocol/words.ts'
 import { describeLoginDifference } from './access-differences.ts'
 import { backupOf, backupProblems } from './backup-status.ts'
 import { accessOf } from './differences.ts'
@@ -334,7 +334,7 @@ function memberProblems(member: MemberOverview, observed: ObservedShard): Proble
 }
 
 function isTooOld({ version }: MemberOverview): boolean {
-  return version !== null && version.localeCompare(OLDEST_PEER_RELEASE, 'en', { numeric: true }) < 0
+  return version !== null && compareNumbered(version, OLDEST_PEER_RELEASE) < 0
 }
 
 /** A server with data of another cluster, or of this one from before it was recovered. */

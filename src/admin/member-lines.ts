@@ -1,6 +1,6 @@
 /** The part of the status screen that says how many machines may fail, with a line for each. Pure. */
 
-import { counted } from '../protocol/words.ts'
+import { compareNumbered, counted } from '../protocol/words.ts'
 import { secondsText } from './format.ts'
 import { clientAddressText, isMember, type MemberOverview, votesOf } from './observed-shard.ts'
 import type { Overview } from './overview.ts'
@@ -49,7 +49,7 @@ function groupLines(
   const value = describeMayFail(group, members, nounOf(overview))
   const rows = members
     .map((member) => ({ member, address: clientAddressText(member) }))
-    .sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }))
+    .sort((a, b) => compareNumbered(a.address, b.address))
   const width = Math.max(...rows.map(({ address }) => address.length))
   const lines = rows.flatMap(({ member, address }) => {
     const text = `${address.padEnd(width)}  ${member.id}  ${stateOf(member, group, overview)}`

@@ -6,6 +6,7 @@ import {
   type DropReason,
   type PeerTransportStatus,
 } from '../protocol/cluster/status.ts'
+import { compareText, countText } from '../protocol/words.ts'
 import type { Observation } from './observation.ts'
 
 /** The peer transport status of a server or load balancer; `gate` is its JSON field name. */
@@ -15,7 +16,7 @@ export interface NamedPeerTransport {
 }
 
 export function peerTransportsOf({ told, balancers }: Observation): NamedPeerTransport[] {
-  const servers = [...told].sort(([a], [b]) => a.localeCompare(b))
+  const servers = [...told].sort(([a], [b]) => compareText(a, b))
   const others = balancers.map((each) => [addressText(each), each.status] as const)
   return [...servers, ...others].flatMap(([name, status]) => {
     return status?.gate ? [{ name, gate: status.gate }] : []
@@ -41,7 +42,7 @@ function describeKeys({ keys: [first, ...others], acceptsPlain }: PeerTransportS
 function describeDropped({ name, gate: { dropped } }: NamedPeerTransport): string[] {
   const counts = Object.entries(DROP_REASONS).flatMap(([reason, text]) => {
     const count = dropped[reason as DropReason] ?? 0
-    return count === 0 ? [] : `${count.toLocaleString('en-US')} ${text}`
+    return count === 0 ? [] : `${countText(count)} ${text}`
   })
   return counts.length === 0 ? [] : [`dropped by ${name}: ${counts.join(', ')}`]
 }

@@ -5,6 +5,7 @@ import { isSuccessor } from '../protocol/cluster/cluster-id.ts'
 import { NOT_MEMBER, noted } from '../protocol/cluster/conditions.ts'
 import type { ShardPosition } from '../protocol/cluster/shard-state.ts'
 import { FORMING, lackOfVoters, type MemberStatus } from '../protocol/cluster/status.ts'
+import { compareText } from '../protocol/words.ts'
 import {
   adviceOnData,
   adviceOnLeader,
@@ -62,7 +63,7 @@ export function memberStatuses(
   const others = (members ?? [])
     .filter(({ id }) => !registry.get(id))
     .map((member) => ({ ...UNREGISTERED, ...member, cluster: bootstrap.record?.cluster ?? null }))
-  return [...known, ...others].sort((a, b) => a.cip.localeCompare(b.cip) || a.cport - b.cport)
+  return [...known, ...others].sort((a, b) => compareText(a.cip, b.cip) || a.cport - b.cport)
 }
 
 /** Counts only until the last report, so that a removed server that has exited is not waiting. */

@@ -260,6 +260,14 @@ test('only src/io accesses the clock, randomness, timers and process', () => {
   expect(wrong).toEqual([])
 })
 
+test('only the web page loads locale data, which would stop a server', () => {
+  const usesLocale = /\bIntl\.|toLocale|localeCompare/
+  const wrong = files
+    .filter((file) => !file.startsWith('src/page/'))
+    .filter((file) => usesLocale.test(readFileSync(join(ROOT, file), 'utf8')))
+  expect(wrong).toEqual([])
+})
+
 test('bin/lib imports no command, not even on demand', () => {
   const commandImport = /(?:from|import)[\s(]+['`](?:\.\.\/)+(?:bin\/)?(?:store|client)[/.]/
   const wrong = sourceFiles('bin/lib').filter((file) =>

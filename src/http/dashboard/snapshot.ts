@@ -23,6 +23,7 @@ import type {
 } from '../../page/snapshot.ts'
 import { movesOf } from '../../protocol/cluster/layout.ts'
 import { type Recent, SECONDS_MAX } from '../../protocol/cluster/recent.ts'
+import { compareNumbered } from '../../protocol/words.ts'
 import { cacheFiguresOf } from './cache.ts'
 import { mergeLeaderHistories } from './leader-history.ts'
 import { serverFlagOf } from './server-flag.ts'
@@ -106,7 +107,7 @@ function shardOf(
     reigns: history.filter((_, at) => (history[at + 1]?.fromMs ?? heard.atMs) > sinceMs),
     servers: members
       .map((member) => rowOf(member, heard))
-      .sort((a, b) => a.address.localeCompare(b.address)),
+      .sort((a, b) => compareNumbered(a.address, b.address)),
   }
 }
 

@@ -6,6 +6,7 @@
  * move from the largest shards to the smallest until their sizes differ by at most one. Zones decide
  * which server moves, but are no reason for a move, because each move copies a shard's data.
  */
+import { compareText } from '../words.ts'
 
 export interface PlacedServer {
   readonly id: string
@@ -45,7 +46,7 @@ export function placementOf(
   const shards = current.map((shard, index) => ({ ...shard, index, servers: [...shard.servers] }))
   const placed = new Map<string, number>()
   for (const server of [...newServers].sort(
-    (a, b) => compare(a.zone, b.zone) || compare(a.id, b.id),
+    (a, b) => compareText(a.zone, b.zone) || compareText(a.id, b.id),
   )) {
     const to = least(shards.filter(hasRoom), (shard) => [
       countIn(shard, server),
@@ -86,8 +87,4 @@ function least<T>(items: readonly T[], costsOf: (item: T) => number[]): T | unde
     if (!best || (order ?? 0) < 0) best = { item, costs }
   }
   return best?.item
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0
 }

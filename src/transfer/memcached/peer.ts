@@ -10,6 +10,7 @@ import { NO_BYTES } from '../../protocol/bytes.ts'
 import { needsBase64 } from '../../protocol/commands/commands.ts'
 import { errorReplyOf } from '../../protocol/memcached/error-replies.ts'
 import { parseStat, type StatLines } from '../../protocol/memcached/stat-lines.ts'
+import { compareNumbered } from '../../protocol/words.ts'
 import { MemcachedLink, PassingError } from './link.ts'
 import { type DumpedItem, listItems } from './listing.ts'
 import {
@@ -213,8 +214,7 @@ export class MemcachedPeer extends Peer {
       )
     }
     const version = stats.get('version') ?? '0'
-    const isBefore = (other: string): boolean =>
-      version.localeCompare(other, 'en', { numeric: true }) < 0
+    const isBefore = (other: string): boolean => compareNumbered(version, other) < 0
     this.#hasConditionalDelete = !isBefore(CONDITIONAL_DELETE_SINCE)
     if (isBefore(OLDEST_MEMCACHED)) {
       const what = `${this.name} has version ${shownReply(version)}`
