@@ -14,10 +14,8 @@ const OLD_GROWTH_PERCENT = 30
 /** How much the buffers may grow before the young generation, or the whole heap, is collected. */
 const BUFFER_GROWTH_BYTES = { minor: 2 * MIB, major: 12 * MIB } as const
 /**
- * A forced collection of the whole heap stops the process for 1 to 4 ms per MiB, and followers suspect
- * a leader after 180 ms. With a larger heap, the buffers of ongoing traffic are left to V8, which
- * collects in short steps. The calls of `collectGarbage` that return memory have no such limit.
- * If V8 has begun such a collection, it finishes that one first, which can double the pause.
+ * A collection of the whole heap takes 1 to 4 ms per MiB. With a larger heap, V8 decides when to
+ * begin one. The calls of `collectGarbage` that return memory have no such limit.
  */
 const FORCED_HEAP_BYTES_MAX = 30 * MIB
 const CHECK_MS = { busy: 50, idle: 2_000 } as const
@@ -62,6 +60,19 @@ export function collectGarbage(type: 'minor' | 'major'): void {
   if (type === 'major') gc()
   // This also waits for the thread that frees the buffers of the previous collection.
   gc({ type: 'minor' })
+}
+
+/**
+ * Makes V8 collect the whole heap in steps. The next minor collection does the rest at once.
+ *
+ * `gc()` would first finish a collection that V8 has begun, and then make another in the same
+ * pause. On a slow machine, that exceeds the 180 ms after which followers suspect their leader.
+ */
+function beginMajorCollection(): void {
+  // V8 decides after each minor collection whether to begin, and this flag settles the decision.
+  v8.setFlagsFromString('--stress-incremental-marking')
+  gc({ type: 'minor' })
+  v8.setFlagsFromString('--no-stress-incremental-marking')
 }
 
 /**
@@ -129,7 +140,8 @@ function limitUnusedBuffers(liveBytes: () => number): () => boolean {
       lowestBytes[type] = Math.min(lowestBytes[type], bytes)
       if (bytes - lowestBytes[type] < BUFFER_GROWTH_BYTES[type]) continue
       if (type === 'major' && heap.used_heap_size > FORCED_HEAP_BYTES_MAX) continue
-      collectGarbage(type)
+      if (type === 'major') beginMajorCollection()
+      else collectGarbage('minor')
       lowestBytes[type] = bytes
       return true
     }

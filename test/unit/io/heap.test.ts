@@ -1,24 +1,29 @@
-/** When unused buffers cause a forced collection. The check sets flags of V8, so it needs a process. */
+/** When unused buffers cause a collection. The check sets flags of V8, so it needs a process. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 
-/** Prints the collections that are forced after the buffers have grown by 16 MiB. */
+/** Lets the buffers grow by 16 MiB, and then by 4 MiB. V8 prints its collections. */
 const SCRIPT = `
-  import vm from 'node:vm'
-  import { expectGarbage, limitHeap } from './dist/src/io/heap.js'
+  import { collectGarbage, expectGarbage, limitHeap } from './dist/src/io/heap.js'
 
-  vm.runInNewContext = () => (options) => console.log(options?.type ?? 'major')
   globalThis.live = Array.from({ length: Number(process.argv[1]) }, () => Array(2 ** 17).fill(0.5))
+  collectGarbage('major')
   limitHeap(() => 0)
-  globalThis.buffer = Buffer.alloc(2 ** 24)
-  expectGarbage(buffer.length)`
+  for (const mib of [16, 4]) {
+    live.push(Buffer.alloc(mib * 2 ** 20))
+    expectGarbage(mib * 2 ** 20)
+  }`
 
 test.each([
-  ['a small heap is collected as a whole', 0, 'major\nminor\n'],
-  ['of a large heap, only the young generation is collected', 64, 'minor\n'],
-])('%s', async (_title, heapMib, collections) => {
-  const args = ['--max-semi-space-size=4', '--input-type=module', '--eval', SCRIPT, `${heapMib}`]
-  const { stdout } = await promisify(execFile)(process.execPath, args)
-  expect(stdout).toBe(collections)
+  ['a small heap is collected as a whole, in steps', 0, ['Scavenge', 'Incremental Mark-Compact']],
+  ['of a large heap, only the young generation is collected', 64, ['Scavenge', 'Scavenge']],
+])('%s', async (_title, heapMib, expected) => {
+  const flags = ['--max-semi-space-size=4', '--heap-growing-percent=200', '--trace-gc']
+  const args = [...flags, '--input-type=module', '--eval', SCRIPT, `${heapMib}`]
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args)
+  const collections = stdout.match(/(?<= ms: )[A-Za-z -]+(?= )/g) ?? []
+  // The script's own call of `collectGarbage` comes first, and ends with a minor collection.
+  expect(collections.slice(collections.indexOf('Mark-Compact') + 2)).toEqual(expected)
+  expect(stderr).toBe('')
 })
