@@ -5,10 +5,11 @@ import { wantsPlainLog } from './launch.ts'
 
 /**
  * Node flags that reduce tail latency when members share CPUs.
- * Parallel GC threads would wait for a CPU that another member is using, and a smaller young
- * generation reuses its memory sooner.
+ * The threads of a minor collection would wait for a CPU that another member is using, and a smaller
+ * young generation reuses its memory sooner. Major collections keep their threads, without which
+ * they would stop a leader for long enough to cause an election.
  */
-export const MEMBER_NODE_FLAGS = ['--single-threaded-gc', '--max-semi-space-size=4']
+export const MEMBER_NODE_FLAGS = ['--no-parallel-scavenge', '--max-semi-space-size=4']
 
 /** @param isRead Whether the member's log is piped here, instead of sharing standard error. */
 export function forkMember(
