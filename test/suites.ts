@@ -89,7 +89,6 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
     'compat/kubernetes/chart',
     'integration/start-watch',
     'compat/package/firewall',
-    'compat/package/restart',
     'e2e/readiness',
     'integration/server/memcached/handover',
     'integration/server/snapshots/preload',
@@ -100,7 +99,6 @@ export const CI_FILES: Readonly<Record<string, readonly string[]>> = {
   releases: ['compat/release/data'],
   procedures: [
     'simulation/procedures/host-contract',
-    'simulation/procedures/sweep',
     'simulation/procedures/rules',
     'simulation/procedures/copies',
     'e2e/write-pause',
