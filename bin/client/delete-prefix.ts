@@ -1,7 +1,6 @@
 /**
  * Runs `raftcached client delete --prefix`, which lists the keys with a prefix and deletes each.
  */
-
 import { InvalidArgumentError } from 'commander'
 import { StoreError } from '../../src/client/errors.ts'
 import { IS_LISTED } from '../../src/client/list-keys.ts'

@@ -3,7 +3,6 @@
  * with stores that have a manager and storage nodes. Replies name the leader of the key's shard,
  * such as `server3`.
  */
-
 import { shardOf } from '../../src/client/placing.ts'
 import type { ClusterStatus } from '../../src/protocol/cluster/status.ts'
 import { printable, valueJson } from '../../src/protocol/printable.ts'

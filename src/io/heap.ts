@@ -63,7 +63,8 @@ export function collectGarbage(type: 'minor' | 'major'): void {
 }
 
 /**
- * Makes V8 collect the whole heap in steps. The next minor collection does the rest at once.
+ * Makes V8 begin to collect the whole heap in steps. Any minor collection, even the one below, does
+ * the rest of a collection that has begun.
  *
  * `gc()` would first finish a collection that V8 has begun, and then make another in the same
  * pause. On a slow machine, that exceeds the 180 ms after which followers suspect their leader.
