@@ -261,7 +261,7 @@ test('only src/io accesses the clock, randomness, timers and process', () => {
 })
 
 test('only the web page loads locale data, which would stop a server', () => {
-  const usesLocale = /\bIntl\.|toLocale|localeCompare|\bcount\w+[^}]*\} from '.*page\/words/
+  const usesLocale = /\bIntl\.|toLocale|localeCompare|\{[\w\s,]*count[\w\s,]*\} from '.*page\/words/
   const wrong = files
     .filter((file) => !file.startsWith('src/page/'))
     .filter((file) => usesLocale.test(readFileSync(join(ROOT, file), 'utf8')))
