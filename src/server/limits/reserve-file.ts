@@ -20,7 +20,8 @@ export class ReserveFile {
   readonly #directory: string
   readonly #path: string
   #isWanted = false
-  #writing: Promise<void> | null = null
+  /** Resolves when the last operation on the file has ended, however it ends. */
+  #idle: Promise<unknown> | null = null
   /** How much of the file has been written. */
   #writtenBytes = 0
 
@@ -56,9 +57,8 @@ export class ReserveFile {
    */
   async allocate(): Promise<number | null> {
     this.#isWanted = true
-    this.#writing = this.#write()
     try {
-      await this.#writing
+      await this.#inTurn(() => this.#write())
       return this.#writtenBytes
     } catch (error) {
       const foundBytes = await this.release()
@@ -67,13 +67,14 @@ export class ReserveFile {
   }
 
   /** Deletes the file. @returns the number of bytes freed. */
-  async release(): Promise<number> {
+  release(): Promise<number> {
     this.#isWanted = false
-    await this.#writing?.catch(() => {})
-    const bytes = this.#writtenBytes
-    this.#writtenBytes = 0
-    await this.#disk.remove(this.#path).catch(() => {}) // it may not exist
-    return bytes
+    return this.#inTurn(async () => {
+      const bytes = this.#writtenBytes
+      this.#writtenBytes = 0
+      await this.#disk.remove(this.#path).catch(() => {}) // it may not exist
+      return bytes
+    })
   }
 
   /** Durably renames the complete file. @returns whether there was one. */
@@ -81,15 +82,24 @@ export class ReserveFile {
     if (!this.isAllocated || this.bytes === 0) return false
     this.#isWanted = false
     this.#writtenBytes = 0
-    await this.#disk.rename(this.#path, path)
-    // If the old name returned after a crash, rewriting the reserve would destroy the segment.
-    await this.#disk.syncDirectory(this.#directory)
+    await this.#inTurn(async () => {
+      await this.#disk.rename(this.#path, path)
+      // If the old name returned after a crash, rewriting the reserve would destroy the segment.
+      await this.#disk.syncDirectory(this.#directory)
+    })
     return true
   }
 
   /** Stops writing; the file stays. */
   stop(): void {
     this.#isWanted = false
+  }
+
+  /** The disk may reorder concurrent operations, and one would then remove the file of another. */
+  #inTurn<T>(operation: () => Promise<T>): Promise<T> {
+    const done = this.#idle ? this.#idle.then(operation) : operation()
+    this.#idle = done.catch(() => {})
+    return done
   }
 
   async #write(): Promise<void> {
