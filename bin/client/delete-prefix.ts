@@ -6,7 +6,7 @@ import { StoreError } from '../../src/client/errors.ts'
 import { IS_LISTED } from '../../src/client/list-keys.ts'
 import type { Io } from '../../src/io/io.ts'
 import { printableJson } from '../../src/protocol/printable.ts'
-import { countText } from '../../src/protocol/words.ts'
+import { groupedDigits } from '../../src/protocol/words.ts'
 import { printProgress } from '../lib/output.ts'
 import { assertNoPattern, type CliContext, callOptions, keysWith } from './commands.ts'
 import { printKeys } from './keys.ts'
@@ -99,5 +99,5 @@ async function deleteKeys(
 }
 
 function keysText(count: number): string {
-  return `${countText(count)} ${count === 1 ? 'key' : 'keys'}`
+  return `${groupedDigits(count)} ${count === 1 ? 'key' : 'keys'}`
 }

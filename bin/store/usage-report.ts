@@ -8,7 +8,7 @@ import { textOf } from '../../src/protocol/latin1.ts'
 import type { StatLines } from '../../src/protocol/memcached/stat-lines.ts'
 import { printableKey, printableMessage } from '../../src/protocol/printable.ts'
 import { withoutIds } from '../../src/protocol/programs/hidden-ids.ts'
-import { countText } from '../../src/protocol/words.ts'
+import { groupedDigits } from '../../src/protocol/words.ts'
 import type { SurveyedPrefix } from '../../src/transfer/memcached/key-groups.ts'
 import type { SessionScan } from '../../src/transfer/memcached/session-scan.ts'
 import { nameOfRow } from '../../src/transfer/memcached/survey-report.ts'
@@ -24,16 +24,16 @@ const KIND_COLUMNS = 6
 
 export function linesOfUsage(usage: ClusterUsage): string[] {
   const { items, bytes, isSampled, examinedItems, prefixes, largest } = usage
-  const total = `${countText(items)} ${items === 1 ? 'item takes' : 'items take'} ${shortSizeText(bytes)}.`
+  const total = `${groupedDigits(items)} ${items === 1 ? 'item takes' : 'items take'} ${shortSizeText(bytes)}.`
   if (items === 0) return [total]
-  const sampled = ` The figures below are estimated from a sample of ${countText(examinedItems)}.`
+  const sampled = ` The figures below are estimated from a sample of ${groupedDigits(examinedItems)}.`
   return [
     isSampled ? total + sampled : total,
     '',
     lineOf(['items', 'memory'], '', 'prefix'),
     ...prefixes.map((row) => {
       const name = row.prefix === '' ? '(other keys)' : printableKey(keyBytes(row.prefix))
-      return lineOf([countText(row.items), shortSizeText(row.bytes)], kindOf(row), name)
+      return lineOf([groupedDigits(row.items), shortSizeText(row.bytes)], kindOf(row), name)
     }),
     '',
     lineOf(['', 'value'], '', isSampled ? 'largest items of the sample' : 'largest items'),
@@ -59,7 +59,11 @@ export function linesOfScan(
   const indented = (lines: readonly string[]): string[] =>
     lines.map((line) => `  ${withFlags(line, clusterFlags)}`)
   const rowLine = (kind: string) => (row: SurveyedPrefix) =>
-    lineOf([countText(row.items), shortSizeText(row.bytes)], kind, printableMessage(nameOfRow(row)))
+    lineOf(
+      [groupedDigits(row.items), shortSizeText(row.bytes)],
+      kind,
+      printableMessage(nameOfRow(row)),
+    )
   const allKept = [
     'A scan of all keys has found no session that is not kept. It can miss those of a program that we do not know, which raftcached usage --cookie usually finds.',
     ...(settings.has('persist_sessions') ? [SWITCH] : []),

@@ -2,7 +2,7 @@
 
 import { spanText } from '../page/words.ts'
 import { HASHES, type HashRange, widthOf } from '../protocol/cluster/hash-ranges.ts'
-import { countText } from '../protocol/words.ts'
+import { groupedDigits } from '../protocol/words.ts'
 
 export function limitText(bytes: number): string {
   return bytes === 0 || bytes === Number.POSITIVE_INFINITY ? 'none' : shortSizeText(bytes)
@@ -44,7 +44,7 @@ export function shortSizeText(bytes: number): string {
 
 /** A count in at most six characters. */
 export function shortCountText(count: number): string {
-  if (count < 100_000) return countText(count)
+  if (count < 100_000) return groupedDigits(count)
   if (count < 1e6) return `${Math.floor(count / 1e3)}k`
   if (count < 1e9) return `${(Math.floor(count / 1e5) / 10).toFixed(1)}M`
   return `${(Math.floor(count / 1e8) / 10).toFixed(1)}G`

@@ -6,7 +6,7 @@ import {
   type DropReason,
   type PeerTransportStatus,
 } from '../protocol/cluster/status.ts'
-import { compareText, countText } from '../protocol/words.ts'
+import { compareText, groupedDigits } from '../protocol/words.ts'
 import type { Observation } from './observation.ts'
 
 /** The peer transport status of a server or load balancer; `gate` is its JSON field name. */
@@ -42,7 +42,7 @@ function describeKeys({ keys: [first, ...others], acceptsPlain }: PeerTransportS
 function describeDropped({ name, gate: { dropped } }: NamedPeerTransport): string[] {
   const counts = Object.entries(DROP_REASONS).flatMap(([reason, text]) => {
     const count = dropped[reason as DropReason] ?? 0
-    return count === 0 ? [] : `${countText(count)} ${text}`
+    return count === 0 ? [] : `${groupedDigits(count)} ${text}`
   })
   return counts.length === 0 ? [] : [`dropped by ${name}: ${counts.join(', ')}`]
 }

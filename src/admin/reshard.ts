@@ -2,7 +2,7 @@
 
 import { MIB } from '../protocol/bytes.ts'
 import { HASHES, widthOf } from '../protocol/cluster/hash-ranges.ts'
-import { countText } from '../protocol/words.ts'
+import { groupedDigits } from '../protocol/words.ts'
 import { askFirstShard, waitUntil, whyNotDone } from './ask-leader.ts'
 import type { ClusterAccess } from './cluster.ts'
 import { secondsText } from './format.ts'
@@ -103,8 +103,8 @@ export function describeResharding(observation: Observation, count: number): str
   }
   if (movedWidth === 0 && shards.length === count) return 'no keys need to move'
   const seconds = Math.ceil(Math.max(movedKeys / KEYS_PER_SECOND, movedBytes / BYTES_PER_SECOND))
-  const keys = countText(movedKeys)
-  const mebibytes = countText(Math.ceil(movedBytes / MIB))
+  const keys = groupedDigits(movedKeys)
+  const mebibytes = groupedDigits(Math.ceil(movedBytes / MIB))
   const live = members.filter(({ alive }) => alive === true).length
   const head = `${shards.length} to ${count} shards on ${live} servers: about ${keys} ${keys === '1' ? 'key moves' : 'keys move'}, ${mebibytes} MiB, in ${secondsText(Math.max(1, seconds))} or more`
   const [least, most] = [Math.floor(live / count), Math.ceil(live / count)]

@@ -14,7 +14,7 @@ export function counted(count: number, noun: string): string {
 }
 
 /** Rounded, such as `12,345`. */
-export function countText(count: number): string {
+export function groupedDigits(count: number): string {
   return String(Math.round(count)).replace(/\B(?=(\d{3})+$)/g, ',')
 }
 

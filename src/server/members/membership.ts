@@ -28,7 +28,7 @@ import type { HealthCondition } from '../../protocol/cluster/conditions.ts'
 import { isUnused } from '../../protocol/cluster/shard-map.ts'
 import { MEMBERS_MAX, quorumSize, type ServerAddress } from '../../protocol/cluster/status.ts'
 import { OLDEST_PEER_PROTOCOL } from '../../protocol/cluster/versions.ts'
-import { counted, countText } from '../../protocol/words.ts'
+import { counted, groupedDigits } from '../../protocol/words.ts'
 import { configProtocol, memberOf, voterIds } from '../raft/config.ts'
 import type { Config, ConfigMember, ServerId } from '../raft/types.ts'
 
@@ -475,7 +475,7 @@ class Membership {
     if (isCaughtUp && lacksDatagrams)
       return { code: 'catchingUp', text: 'learner, has not answered by UDP' }
     if (isCaughtUp) return { code: 'standby', text: 'learner, stands by' }
-    return { code: 'catchingUp', text: `learner, ${countText(lag)} entries behind` }
+    return { code: 'catchingUp', text: `learner, ${groupedDigits(lag)} entries behind` }
   }
 }
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { compareNumbered, countText } from '../../../src/protocol/words.ts'
+import { compareNumbered, groupedDigits } from '../../../src/protocol/words.ts'
 
 test.each([0, 7, 999, 999.5, 1_000, 12_345, 123_456, 1_234_567, -1_234, -123, 2 ** 53 - 1])(
   'the digits of %d are grouped as in English',
-  (count) => expect(countText(count)).toBe(Math.round(count).toLocaleString('en-US')),
+  (count) => expect(groupedDigits(count)).toBe(Math.round(count).toLocaleString('en-US')),
 )
 
 test.each([
