@@ -22,7 +22,7 @@ test.each([
   const flags = ['--max-semi-space-size=4', '--heap-growing-percent=200', '--trace-gc']
   const args = [...flags, '--input-type=module', '--eval', SCRIPT, `${heapMib}`]
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args)
-  const collections = stdout.match(/(?<= ms: )[A-Za-z -]+(?= )/g) ?? []
+  const collections: string[] = stdout.match(/(?<= ms: )[A-Za-z -]+(?= )/g) ?? []
   // The script's own call of `collectGarbage` comes first, and ends with a minor collection.
   const caused = collections.slice(collections.indexOf('Mark-Compact') + 2)
   expect(caused.toSorted()).toEqual(expected)

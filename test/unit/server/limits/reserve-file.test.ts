@@ -12,9 +12,9 @@ async function allocate(delayed: 'rename' | 'remove') {
   const reserve = new ReserveFile(disk, 'data', BYTES)
   await reserve.allocate()
   const operation = disk[delayed].bind(disk)
-  disk[delayed] = async (...paths) => {
+  disk[delayed] = async (path: string, newPath: string = '') => {
     await nextTurn()
-    return operation(...paths)
+    return operation(path, newPath)
   }
   const names = async () => (await disk.list('data')).toSorted()
   return { reserve, names }
