@@ -29,7 +29,7 @@ export async function identify(
   const renewed = async (why: string) => {
     const identity = await renew(options)
     logger.warn({}, `${why}; starting as new server ${identity.serverId}`)
-    return { identity, arrival: { why: null, settlement: UNSETTLED } }
+    return { identity, arrival: { ...arrival, why: null, settlement: UNSETTLED } }
   }
   if (identity.clusterId === null) {
     if (arrival.why === null) return { identity, arrival }

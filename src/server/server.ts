@@ -18,7 +18,12 @@ import { forget, identify } from './identify.ts'
 import { identifyFounder } from './lifecycle/founding.ts'
 import { advertisedAddress, type MemberOptions } from './lifecycle/member-options.ts'
 import type { Found } from './lifecycle/member-state.ts'
-import { type PortHistory, PortWatch, readPortHistory } from './lifecycle/port-watch.ts'
+import {
+  markNewMember,
+  type PortHistory,
+  PortWatch,
+  readPortHistory,
+} from './lifecycle/port-watch.ts'
 import { DEFAULT_LIMITS } from './limits/capacity-rules.ts'
 import { clientBudgetOf } from './limits/client-memory.ts'
 import { prepareDirectory } from './log/directory-marks.ts'
@@ -247,7 +252,8 @@ export class Server {
     const hasFormerData =
       options.peerList !== undefined && (await hasRenewedData(io.disk, directory))
     const found: Found = { ...identified, known, hasFormerData }
-    const history = await readPortHistory(options, found.arrival, found.identity.clusterId !== null)
+    const history = await readPortHistory(options, found.arrival, clusterId !== null)
+    if (clusterId === null) await markNewMember(options, history)
     const server = new Server(options, lock, found, admission, history)
     onCreated?.(server)
     server.#beginRelay(found)

@@ -48,6 +48,16 @@ export async function readPortHistory(
   return { isStale: arrival.isElsewhere ? null : isStale, servedMs, bootedMs, awaitedMs }
 }
 
+/**
+ * Lets only the first process of a new member count as new, unless its port is held. If the mark waited
+ * for the first client, a power failure could take it away. Call it after `readPortHistory`.
+ */
+export async function markNewMember(options: ServerOptions, history: PortHistory): Promise<void> {
+  const { io, directory, heldPort } = options
+  if (history.isStale !== null || heldPort || !hasOwnClients(options)) return
+  await markStale(io.disk, directory, PORT_MARK, false).catch(() => {}) // `updateMark` repeats it
+}
+
 /** The clients of a list of peers, and those of a dedicated cluster, turn to another server. */
 function hasOwnClients({ standalone, token, peerList }: ServerOptions): boolean {
   return standalone !== undefined || (token !== undefined && !peerList)

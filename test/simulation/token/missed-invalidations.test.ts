@@ -185,6 +185,33 @@ test('a new member counts the wait of its earlier processes', async () => {
   expect(await read('role', added)).toBe(MISS)
 })
 
+test.each([
+  ['empties the cache', false, MISS],
+  ['keeps the cache if its port is held', true, HIT],
+])('a new member that loses power as it begins to serve %s', async (_, holdsPort, reply) => {
+  const { site, cluster, read } = await siteOf(3)
+  const added = site.join()
+  added.holdsPort = holdsPort
+  await site.until(() => added.isListening)
+  added.losePower({ contents: 'lose', names: 'lose' }, 100)
+  await site.until(() => added.gateway?.isWritable === true)
+  await cluster.pass(100)
+  expect(await read('role', added)).toBe(reply)
+})
+
+test('the clone of a machine whose join was interrupted removes nothing', async () => {
+  const { site, cluster, read } = await siteOf(3)
+  const original = site.join()
+  await site.until(() => original.isListening)
+  original.retire()
+  expect(original.group).toBe(null)
+  const clone = site.join()
+  clone.host.disk = original.host.disk.copied(clone.host.diskOptions, true)
+  await site.until(() => site.has([3, 4]) && clone.gateway?.isWritable === true)
+  await cluster.pass(500)
+  expect(await read('role', clone)).toBe(HIT)
+})
+
 test('a clone removes nothing, but a former member that joins again does', async () => {
   const { site, cluster, follower, read, restart } = await siteOf(3)
   follower.takeImage()

@@ -134,8 +134,11 @@ export class FlushCauses {
       observed.ledMs = nowMs - (host.monotonicMs - raft.contactMs)
   }
 
-  #observeEnd({ host, holdsPort, bootCount, peerList }: Machine, observed: Observed): void {
+  #observeEnd(machine: Machine, observed: Observed): void {
+    const { host, holdsPort, bootCount, peerList, token, id } = machine
     const { nowMs } = this.#world
+    // Only the first process of a new member counts as new, unless its port is held.
+    if (token && !peerList && !holdsPort && id !== null) observed.servedMs ??= NEVER
     const isClosed = !holdsPort || bootCount !== observed.bootCount
     const hasMark = nowMs - observed.missedMs < MARK_MS
     if (hasMark || (isClosed && !peerList && observed.servedMs !== null))
