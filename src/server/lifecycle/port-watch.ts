@@ -49,8 +49,9 @@ export async function readPortHistory(
 }
 
 /**
- * Lets only the first process of a new member count as new, unless its port is held. If the mark waited
- * for the first client, a power failure could take it away. Call it after `readPortHistory`.
+ * Creates the mark before a new member joins, so that its next start counts as a return. A mark that is
+ * created when the port opens could be lost in a power failure. A held port needs no early mark, because
+ * its clients wait for the next process. Call it after `readPortHistory`.
  */
 export async function markNewMember(options: ServerOptions, history: PortHistory): Promise<void> {
   const { io, directory, heldPort } = options

@@ -11,7 +11,10 @@ export interface StaleMark {
 
 /** For invalidations that wait for disk space; see cache/stale-cache.ts. */
 export const DISK_MARK: StaleMark = { stale: 'stale-cache', current: 'current-cache' }
-/** For invalidations that have failed; see lifecycle/port-watch.ts. Either name shows that a server has served. */
+/**
+ * For invalidations that have failed; see lifecycle/port-watch.ts. Either name shows that a server has
+ * served, or is about to.
+ */
 export const PORT_MARK: StaleMark = { stale: 'served-with-gaps', current: 'served' }
 
 /** @returns null if neither name exists. */

@@ -135,10 +135,10 @@ export class FlushCauses {
   }
 
   #observeEnd(machine: Machine, observed: Observed): void {
-    const { host, holdsPort, bootCount, peerList, token, id } = machine
+    const { host, holdsPort, bootCount, peerList, token } = machine
     const { nowMs } = this.#world
     // Only the first process of a new member counts as new, unless its port is held.
-    if (token && !peerList && !holdsPort && id !== null) observed.servedMs ??= NEVER
+    if (token && !peerList && !holdsPort && observed.epoch > 0) observed.servedMs ??= NEVER
     const isClosed = !holdsPort || bootCount !== observed.bootCount
     const hasMark = nowMs - observed.missedMs < MARK_MS
     if (hasMark || (isClosed && !peerList && observed.servedMs !== null))
