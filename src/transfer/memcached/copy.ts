@@ -390,7 +390,7 @@ export class Copy {
       }
       onProgress(doneCount, totalCount)
     }
-    return this.#retrying(async (onBatch) => {
+    return this.#retrying(async (restartLimit) => {
       const startMs = io.clock.wallMs()
       await assertSamePeers()
       const facts = new Map(this.#lastFacts)
@@ -408,12 +408,14 @@ export class Copy {
         },
         assertSamePeers,
         onProgress: (...counts: [number, number]) => {
-          onBatch()
+          restartLimit()
           progress(...counts)
         },
       }
       const pass = new CopyPass(options, ++this.#passCount)
       await pass.run().catch((error) => {
+        // A slow machine could use up the time limit before the batches are small enough for it.
+        if (this.#batchKeys > BATCH_KEYS.min) restartLimit()
         this.#batchKeys = Math.max(BATCH_KEYS.min, Math.floor(this.#batchKeys / BATCH_KEYS.divisor))
         throw error
       })
