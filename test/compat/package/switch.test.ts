@@ -30,6 +30,12 @@ async function underUsers(machine: FleetMachine, work: () => Promise<string>) {
   return { ...JSON.parse(await printed), output }
 }
 
+/** A failure shows the command's output, which says whether the loss was announced. */
+async function expectNoLoss(machine: FleetMachine, work: () => Promise<string>) {
+  const result = await underUsers(machine, work)
+  expect(result, result.output).toMatchObject(NO_LOSS)
+}
+
 function fillCache(machine: FleetMachine, count: number): Promise<string> {
   return machine.run(`exec 3<>/dev/tcp/127.0.0.1/11211
     { seq -f 'set views/%.0f 0 0 1 noreply' ${count} | sed 's/$/\\r\\nx\\r/'; echo mn; } >&3; read <&3`)
@@ -52,9 +58,8 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('a switch under busy users', () 
   longTest("loses nothing in a join, and in a member's undo", SLOW, async () => {
     const [first, second, third] = await Promise.all([boot(), boot(), boot()])
     await formFleet(first, second)
-    expect(await underUsers(third, () => third.joinTo(first))).toMatchObject(NO_LOSS)
-    for (const machine of [third, first])
-      expect(await underUsers(machine, () => machine.run(UNDO))).toMatchObject(NO_LOSS)
+    await expectNoLoss(third, () => third.joinTo(first))
+    for (const machine of [third, first]) await expectNoLoss(machine, () => machine.run(UNDO))
   })
 
   longTest('undoes no logout in a cache that takes long to list', SLOW, async () => {
@@ -70,8 +75,7 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('a switch under busy users', () 
   longTest('loses nothing without nftables, unless a client stays connected', SLOW, async () => {
     const machine = await boot()
     await machine.run('dpkg --remove nftables')
-    for (const command of [TAKEOVER, UNDO])
-      expect(await underUsers(machine, () => machine.run(command))).toMatchObject(NO_LOSS)
+    for (const command of [TAKEOVER, UNDO]) await expectNoLoss(machine, () => machine.run(command))
     const connected = 'exec 3<>/dev/tcp/127.0.0.1/11211'
     const { output } = await machine.try(`${connected}; raftcached takeover --replace`)
     expect(output).toMatch(/undo logouts, because .* nftables.*no terminal to ask/s)
@@ -88,12 +92,11 @@ describe.skipIf(!canBootWith('systemd-nspawn'))('a switch under busy users', () 
         echo '#!/bin/sh
         nft.real "$@" && case "$*" in *"timeout ${limit}"*) [ -e /root/killed ] || { touch /root/killed; kill -9 $PPID; } esac
         ' >/usr/sbin/nft; chmod +x /usr/sbin/nft`)
-      const result = await underUsers(machine, async () => {
+      await expectNoLoss(machine, async () => {
         expect(await machine.try(TAKEOVER)).toMatchObject({ status: 137 })
         await machine.expectSessions('memcached', [machine])
         return machine.run(TAKEOVER)
       })
-      expect(result).toMatchObject(NO_LOSS)
     })
   }
 
