@@ -40,9 +40,10 @@ export class ConnectionHold implements ClientHold {
     const settings = await this.#run.askStats(this.#memcached.peer, 'settings')
     const refuses = settings.get('maxconns_fast') === 'yes'
     if (!refuses || Number(settings.get('maxconns')) > CONNECTIONS_MAX) return this.#why
-    this.#memcached.peer.close() // an idle connection may have ended
+    // Only the connection that asks is sure to be counted. An idle one may have ended, or be too new.
+    this.#memcached.peer.close()
     for (let left = SAMPLES.count; left > 0; left--) {
-      if ((await this.#count()).isAlone) return null
+      if ((await this.#count(1)).isAlone) return null
       await sleep(this.#run.io.timers, SAMPLES.everyMs)
     }
     return this.#why
@@ -52,9 +53,10 @@ export class ConnectionHold implements ClientHold {
     const { clock } = this.#run.io
     this.#releaseAfter(forMs)
     let endMs = clock.monotonicMs() + forMs
-    for (let before = await this.#count(); clock.monotonicMs() < endMs;) {
+    const linkCount = (await this.#memcached.peer.openLinks()).length
+    for (let before = await this.#count(linkCount); clock.monotonicMs() < endMs;) {
       await Promise.all(Array.from({ length: OPENED_AT_ONCE }, () => this.#take()))
-      const after = await this.#count()
+      const after = await this.#count(linkCount)
       const wasFull = after.refused > before.refused
       // memcached was full at a moment between two counts, when it had only our connections.
       if (wasFull && before.isAlone && after.accepted === before.accepted) return null
@@ -95,9 +97,10 @@ export class ConnectionHold implements ClientHold {
     else link.close()
   }
 
-  async #count(): Promise<ConnectionCounts> {
+  /** @param linkCount How many connections the copy has open. */
+  async #count(linkCount: number): Promise<ConnectionCounts> {
     const { peer, listeners } = this.#memcached
-    const ownCount = (await peer.openLinks()).length + this.#taken.length
+    const ownCount = linkCount + this.#taken.length
     const stats = await peer.stats('')
     return {
       // memcached also counts its listening sockets, except one.
