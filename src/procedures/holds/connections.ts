@@ -40,10 +40,10 @@ export class ConnectionHold implements ClientHold {
     const settings = await this.#run.askStats(this.#memcached.peer, 'settings')
     const refuses = settings.get('maxconns_fast') === 'yes'
     if (!refuses || Number(settings.get('maxconns')) > CONNECTIONS_MAX) return this.#why
-    // Only the connection that asks is sure to be counted. An idle one may have ended, or be too new.
+    // Only the connection that asks is sure to be counted: a new one may not be counted yet.
     this.#memcached.peer.close()
     for (let left = SAMPLES.count; left > 0; left--) {
-      if ((await this.#count(1)).isAlone) return null
+      if ((await this.#count()).isAlone) return null
       await sleep(this.#run.io.timers, SAMPLES.everyMs)
     }
     return this.#why
@@ -53,10 +53,10 @@ export class ConnectionHold implements ClientHold {
     const { clock } = this.#run.io
     this.#releaseAfter(forMs)
     let endMs = clock.monotonicMs() + forMs
-    const linkCount = (await this.#memcached.peer.openLinks()).length
-    for (let before = await this.#count(linkCount); clock.monotonicMs() < endMs;) {
+    await this.#memcached.peer.openLinks()
+    for (let before = await this.#count(); clock.monotonicMs() < endMs;) {
       await Promise.all(Array.from({ length: OPENED_AT_ONCE }, () => this.#take()))
-      const after = await this.#count(linkCount)
+      const after = await this.#count()
       const wasFull = after.refused > before.refused
       // memcached was full at a moment between two counts, when it had only our connections.
       if (wasFull && before.isAlone && after.accepted === before.accepted) return null
@@ -97,11 +97,10 @@ export class ConnectionHold implements ClientHold {
     else link.close()
   }
 
-  /** @param linkCount How many connections the copy has open. */
-  async #count(linkCount: number): Promise<ConnectionCounts> {
+  async #count(): Promise<ConnectionCounts> {
     const { peer, listeners } = this.#memcached
-    const ownCount = linkCount + this.#taken.length
     const stats = await peer.stats('')
+    const ownCount = peer.linkCount + this.#taken.length
     return {
       // memcached also counts its listening sockets, except one.
       isAlone: Number(stats.get('curr_connections')) === ownCount + listeners.length - 1,

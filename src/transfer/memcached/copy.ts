@@ -78,12 +78,12 @@ export interface Copied {
 
 /**
  * Repeats `work` on new connections while it fails for a passing reason.
- * @param work Its argument reports progress, which restarts the time limit.
+ * @param work Its argument restarts the time limit, for example after progress.
  */
 export async function retrying<T>(
   { clock, timers }: Io,
   peers: readonly Peer[],
-  work: (onProgress: () => void) => Promise<T>,
+  work: (restartLimit: () => void) => Promise<T>,
   onRetry: (error: Error) => void = () => {},
 ): Promise<T> {
   let untilMs: number | null = null
@@ -249,7 +249,7 @@ export class Copy {
     )
   }
 
-  #retrying<T>(work: (onProgress: () => void) => Promise<T>, peers = this.#peers): Promise<T> {
+  #retrying<T>(work: (restartLimit: () => void) => Promise<T>, peers = this.#peers): Promise<T> {
     const { io, onNote } = this.#task
     return retrying(io, peers, work, ({ message }) => onNote(`${message}; trying again`))
   }
@@ -419,8 +419,8 @@ export class Copy {
         this.#batchKeys = Math.max(BATCH_KEYS.min, Math.floor(this.#batchKeys / BATCH_KEYS.divisor))
         throw error
       })
-      this.#batchKeys = Math.min(BATCH_KEYS.max, 2 * this.#batchKeys)
       await assertSamePeers()
+      this.#batchKeys = Math.min(BATCH_KEYS.max, 2 * this.#batchKeys)
       this.#omittedCount = pass.result.omittedCount
       this.#sparedCount += pass.result.sparedCount
       this.#passFacts = facts

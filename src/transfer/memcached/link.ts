@@ -61,6 +61,10 @@ export class MemcachedLink {
     return { host, port }
   }
 
+  get hasFailed(): boolean {
+    return this.#failure !== null
+  }
+
   send(chunks: readonly (Buffer | string)[]): void {
     const bytes = chunks.map((each) =>
       typeof each === 'string' ? Buffer.from(each, 'latin1') : each,

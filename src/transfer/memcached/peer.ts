@@ -105,6 +105,11 @@ export abstract class Peer {
     return ends
   }
 
+  /** How many connections are open. Those that the server has refused or closed do not count. */
+  get linkCount(): number {
+    return [...this.#links.values()].filter((link) => !link.hasFailed).length
+  }
+
   async stats(group: string): Promise<StatLines> {
     const link = await this.link('text')
     link.send([`stats ${group}`.trimEnd(), '\r\n'])

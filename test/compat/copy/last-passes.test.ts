@@ -72,6 +72,15 @@ test('a pass opens no connection besides those that a hold spares', async () => 
   expect(connect.mock.calls.filter(([{ port }]) => port === from.port)).toEqual([])
 })
 
+test('a connection that memcached has closed does not count as one of the copy', async () => {
+  const { port, stop } = await startRealMemcached()
+  const peer = peerAt(port)
+  await peer.openLinks()
+  expect(peer.linkCount).toBe(3)
+  await stop()
+  await expect.poll(() => peer.linkCount, { timeout: 10_000 }).toBe(0)
+})
+
 test('a value that the target cannot store removes the copy of the earlier value', async () => {
   const { transfer, old, fresh } = await prepare(['-I', '512k', '-o', 'slab_chunk_max=256'])
   await old.set('s:changed', 'b'.repeat(600_000))

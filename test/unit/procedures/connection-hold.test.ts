@@ -8,8 +8,11 @@ import type { ProcedureRun } from '../../../src/procedures/run.ts'
  * @param lateCount How many of the command's idle connections it has yet to count.
  */
 function whyImpossible(clientCount: number, lateCount: number) {
-  let idleCount = 0
+  let idleCount = 2
   const peer = {
+    get linkCount() {
+      return 1 + idleCount
+    },
     close() {
       idleCount = 0
     },
