@@ -30,6 +30,8 @@ export class ConnectionHold implements ClientHold {
   readonly #memcached: RunningMemcached
   readonly #taken: MemcachedLink[] = []
   #timer: Timer | null = null
+  /** How many connections memcached had accepted when the hold began. */
+  #accepted = 0
 
   constructor(run: ProcedureRun, memcached: RunningMemcached) {
     this.#run = run
@@ -59,7 +61,10 @@ export class ConnectionHold implements ClientHold {
       const after = await this.#count()
       const wasFull = after.refused > before.refused
       // memcached was full at a moment between two counts, when it had only our connections.
-      if (wasFull && before.isAlone && after.accepted === before.accepted) return null
+      if (wasFull && before.isAlone && after.accepted === before.accepted) {
+        this.#accepted = after.accepted
+        return null
+      }
       if (wasFull) endMs = Math.min(endMs, clock.monotonicMs() + DRAIN_MS)
       before = after
     }
@@ -68,7 +73,9 @@ export class ConnectionHold implements ClientHold {
 
   async extend(): Promise<boolean> {
     this.#releaseAfter(STOP_MS)
-    return true
+    // A pass that is repeated closes the copy's connections, which makes room for clients.
+    const counts = await this.#count().catch(() => null)
+    return counts?.accepted === this.#accepted
   }
 
   async release(): Promise<void> {
